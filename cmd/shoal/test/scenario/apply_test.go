@@ -73,7 +73,7 @@ func (c checkout) changes(p *node, text string, flags ...string) []types.Change 
 // secrets returns those in the only file of secrets.
 func (c checkout) secrets() map[string]string {
 	paths, _ := filepath.Glob(c.path("plant.*.secrets.csv*"))
-	paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, ".old") })
+	paths = slices.DeleteFunc(paths, func(path string) bool { return strings.HasSuffix(path, ".old") || strings.HasSuffix(path, ".cluster") })
 	if len(paths) != 1 {
 		c.t.Fatalf("the files of secrets are %q", paths)
 	}
@@ -186,6 +186,22 @@ func TestApplySavesOnlySecretsThatWork(t *testing.T) {
 		if now := saved(); !reflect.DeepEqual(now, second) {
 			t.Errorf("%v has become %v", second, now)
 		}
+	})
+}
+
+func TestFileOfSecretsServesOneCluster(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCheckout(t)
+		const users = "users: [{name: a}]"
+		path := c.path("secrets.csv")
+		c.apply(c.start(&hooks{t: t}, 1)[0], 0, users, "--secrets="+path)
+		first, other := string(mustRead(path)), c.start(&hooks{t: t}, 1)[0]
+		expectLines(t, c.apply(other, 1, users, "--secrets="+path), "it has the secrets of another cluster", "delete secrets.csv.cluster")
+		if string(mustRead(path)) != first {
+			t.Error("the secrets of the first cluster are replaced")
+		}
+		must(os.Remove(path))
+		c.apply(other, 0, users, "--secrets="+path)
 	})
 }
 

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"net/http"
 	"net/url"
 	"os"
@@ -68,7 +70,7 @@ Exit codes: 2 if the files have mistakes, 3 if --dry-run finds a difference.`,
 		if *name != "" {
 			run.Set.Name = *name
 		}
-		secrets := &applySecrets{}
+		secrets := &applySecrets{isNamed: *secretsPath != ""}
 		if !run.DryRun {
 			if secrets.file, err = a.openApplySecrets(cmd.Context(), *secretsPath, args[0]); err != nil {
 				return err
@@ -135,7 +137,30 @@ func (a *apiClient) openApplySecrets(ctx context.Context, path, beside string) (
 }
 
 // applySecrets implements definitions.Secrets with the file of an import.
-type applySecrets struct{ file *secretsFile }
+type applySecrets struct {
+	file *secretsFile
+	// isNamed: the file's name is the user's, and so does not tell its cluster.
+	isNamed bool
+}
+
+// claim refuses a file with the secrets of another cluster, which would be replaced. Scripts read the file, so a second one beside
+// it has the cluster's id.
+func (s *applySecrets) claim() error {
+	path, cluster := s.file.path+".cluster", s.file.pending.Cluster
+	data, err := os.ReadFile(path)
+	switch owner := strings.TrimSpace(string(data)); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return err
+	case owner == cluster || owner == "" && !s.isNamed:
+		return nil
+	case owner != "" && len(s.file.byUser) > 0:
+		return fmt.Errorf("it has the secrets of another cluster, %.64q. If this cluster replaces that one, delete %s", owner, path)
+	}
+	return writePrivateFile(path, func(w io.Writer) error {
+		_, err := fmt.Fprintln(w, cluster)
+		return err
+	})
+}
 
 func namedUsers(names []string) []*userfile.User {
 	users := make([]*userfile.User, len(names))
@@ -148,6 +173,9 @@ func namedUsers(names []string) []*userfile.User {
 func (s *applySecrets) Provide(names []string) error {
 	if s.file == nil {
 		return cli.Usage(errors.New("some users are new: name a file for their secrets with --secrets"))
+	}
+	if err := s.claim(); err != nil {
+		return s.file.explain(err)
 	}
 	former := map[string]string{}
 	for _, name := range names {
