@@ -48,7 +48,7 @@ func (m *rateLimiter) withRates(packets, bytes float64) *rateLimiter {
 
 func inheritDebt(b *tokenbucket.Bucket, former tokenbucket.Bucket) {
 	if former.Tokens < 0 {
-		b.Tokens = former.Tokens * min(b.Rate/former.Rate, 1) + max(b.Rate-former.Rate, 0)
+		b.Tokens = former.Tokens*min(b.Rate/former.Rate, 1) + max(b.Rate-former.Rate, 0)
 	}
 }
 
