@@ -87,10 +87,11 @@ func (m *machine) restorePins(rows []*shoalpb.HistoryPin) {
 	}
 }
 
-// pinsHistory reports whether a shortage must not overtake a reader of s.
+// pinsHistory reports whether a shortage must not overtake a reader of s. A tenant's reader pins nothing, because that would
+// take the disks from others, beyond the tenant's totals.
 func (m *machine) pinsHistory(s *session, sub *shoalpb.Subscription) bool {
 	c := sub.History
-	return sub.Qos > 0 && (c.End == nil || c.Offset < *c.End) && m.handle(s).HoldsPublishers()
+	return sub.Qos > 0 && (c.End == nil || c.Offset < *c.End) && m.handle(s).HoldsPublishers() && !m.isOfTenant(s)
 }
 
 // ReaderPins returns what the readers in this shard need: one pin for each name and id of a history, with the reader that is

@@ -64,3 +64,25 @@ func TestHistoryAtItsQuota(t *testing.T) {
 		t.Errorf("at max-bytes: %v, with the stops %v", f.info("h"), f.stops())
 	}
 }
+
+// TestTenantPinsNoHistory: the history gives way. The shard counts all that the reader has missed, but its session does not show
+// how much others have sent.
+func TestTenantPinsNoHistory(t *testing.T) {
+	const client = "$tenant/acme/app"
+	f := newHistoryFixture(t, definition("h", 0, 1<<20, "#"))
+	c := f.connect(client, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_AUTO})
+	f.follow(c, readerOf("h", "#"))
+	f.publish("t", 10)
+	f.replay(c)
+	f.publish("t", 200)
+	if pins := f.m.ReaderPins(0); len(pins) > 0 {
+		t.Fatalf("it pins %v", pins)
+	}
+	if f.setRoom(1, 1<<30); f.info("h").Messages > 0 || len(f.stops()) > 0 {
+		t.Errorf("%v, with the stops %v", f.info("h"), f.stops())
+	}
+	f.replay(c)
+	if all, shown := f.m.counters.Overtaken, f.m.sessions.byClient[client].extra.dropped; all != 200 || shown != 1 {
+		t.Errorf("%d messages count as lost, and the session shows %d", all, shown)
+	}
+}

@@ -69,7 +69,11 @@ func (m *machine) lose(client string, l backlog.Loss) {
 	if lossKinds[i].dropped {
 		s := m.sessions.byClient[client]
 		m.touch(s)
-		s.ensureExtra().dropped += l.Count
+		count := l.Count
+		if reason == loss.Overtaken && m.isOfTenant(s) { // the tenant sees this figure, and Count has the messages of all topics
+			count = 1
+		}
+		s.ensureExtra().dropped += count
 	}
 	if name, isHistory := names.OfSession(client); isHistory {
 		client = names.Topic(name)

@@ -73,6 +73,11 @@ func (m *machine) chargeTenants() {
 	})
 }
 
+func (m *machine) isOfTenant(s *session) bool {
+	tenant, _ := topic.SplitTenant(s.client)
+	return m.rules.Tenants && tenant != ""
+}
+
 // tenantQuotaOf returns the quota of a client's tenant, nil for none.
 func (m *machine) tenantQuotaOf(client string) *shoalpb.TenantQuota {
 	return m.tenantQuotas[topic.PayerOf(client, 0)]
