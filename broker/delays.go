@@ -131,7 +131,7 @@ func (c *conn) beginDelay(d Delay, most time.Duration) {
 	b := c.broker
 	now := b.metrics.clock()
 	d = b.delays.begin(c, c.describeDelay(d), now, most)
-	if d.Cause == DelayRate && d.IsLasting() && b.delays.logGate.allow(now, delayWindow) {
+	if d.Cause == DelayRate && d.Rate.Scope != admission.PerTenant && d.IsLasting() && b.delays.logGate.allow(now, delayWindow) {
 		b.log.Warn("a rate limit has held a client back for most of a minute, so its messages come late", "client", d.Client, "user", d.User,
 			"limit", d.Rate.Key, "per_second", d.Rate.PerSecond, "for_each", d.Rate.Scope, "remedy", "let it send less, or raise the limit that shoal health names")
 	}
@@ -162,7 +162,7 @@ func delayKeyOf(client string, cause DelayCause) delayKey {
 
 // userRateKey is the key for the rate limits that the clients of c's user share.
 func userRateKey(c *conn) delayKey {
-	key := delayKeyOf(usernameOr(c.identity, ""), DelayRate)
+	key := delayKeyOf(c.accepted.namespace.MountClient(usernameOr(c.identity, "")), DelayRate)
 	key.ofUser = true
 	return key
 }

@@ -26,12 +26,17 @@ func (h *heldConn) Held(shortage error) {
 	}
 	var queue session.FullQueue
 	c.awaitsRoom, c.awaitsDisk = shortage != nil, shortage == session.ErrNoSpace
+	needsOperator := !isTenantLimit(c.accepted.namespace, shortage)
 	switch {
 	case errors.As(shortage, &queue):
-		c.broker.slowdowns.recordWait(queue.Client, true)
+		if needsOperator {
+			c.broker.slowdowns.recordWait(queue.Client, true)
+		}
 		c.beginDelay(Delay{Cause: DelayBlocked, Detail: queue.Client}, heldDelay)
 	case shortage == session.ErrRetainFull:
-		c.warnOfRetainedLimit("a retained message waits: the limit for retained messages is reached")
+		if needsOperator {
+			c.warnOfRetainedLimit("a retained message waits: the limit for retained messages is reached")
+		}
 		c.beginDelay(Delay{Cause: DelayRetained}, heldDelay)
 	case shortage == nil:
 		c.endDelay(DelayBlocked)

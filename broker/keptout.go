@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
@@ -23,7 +24,7 @@ func (c *conn) reportRefusedUser(q *connectRequest, client string, err error) {
 	observer := c.broker.config.Clients
 	user, code := usernameOr(q.identity, ""), refusalCode(err)
 	isKnown := user != "" || errors.Is(err, session.ErrOtherPayer)
-	if observer != nil && isKnown && isAboutClient(code) && !message.IsControlReason(err.Error()) {
+	if observer != nil && isKnown && isAboutClient(code) && !message.IsControlReason(err.Error()) && !isTenantFull(access.NamespaceOf(q.identity), err) {
 		observer.RefusedUser(client, user, code, err.Error())
 	}
 }

@@ -78,10 +78,12 @@ const (
 	refusedNoSpace
 	// refusedTooLarge: the payload is larger than the client's limit. MQTT 5 clients get 0x97.
 	refusedTooLarge
+	// refusedTenantLimit: see isTenantLimit.
+	refusedTenantLimit
 	numPublishRefusals
 )
 
-var refusalNames = [numPublishRefusals]string{"not_authorized", "connection_ended", "retain_full", "no_space", "too_large"}
+var refusalNames = [numPublishRefusals]string{"not_authorized", "connection_ended", "retain_full", "no_space", "too_large", "tenant_limit"}
 
 // metrics are plain counters. A collector converts them to Prometheus metrics.
 type metrics struct {

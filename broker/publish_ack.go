@@ -110,6 +110,8 @@ func (c *conn) publishDone(a pendingAck, token session.Token, err error) {
 		return
 	}
 	switch {
+	case isTenantLimit(c.accepted.namespace, err):
+		c.broker.metrics.publishRefused[refusedTenantLimit].Add(1)
 	case errors.Is(err, session.ErrRetainFull):
 		c.broker.metrics.publishRefused[refusedRetainFull].Add(1)
 		c.warnOfRetainedLimit("retained message refused: the limit for retained messages is reached")

@@ -12,10 +12,8 @@ import (
 func (c *conn) limitPublishRate(topicBytes, payloadBytes int) error {
 	b := c.accepted.bounds.Load()
 	wait, hit := b.Publish(topicBytes+payloadBytes), admission.LimitPublishRate
-	if t := b.Tenant(); t != nil {
-		if total := t.Publish(payloadBytes, topicBytes+payloadBytes); total > wait && (wait <= 0 || !b.Disconnect) {
-			wait, hit = total, admission.LimitTenantRate
-		}
+	if total := b.PublishInTenant(payloadBytes, topicBytes+payloadBytes); total > wait && (wait <= 0 || !b.Disconnect) {
+		wait, hit = total, admission.LimitTenantRate
 	}
 	return c.pauseForRate(b, wait, hit, packet.TypePublish)
 }

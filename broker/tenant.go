@@ -1,14 +1,17 @@
 package broker
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/message"
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -134,4 +137,19 @@ func mountCursor(c *shoalpb.HistoryCursor, ns *topic.Namespace) error {
 	}
 	c.Filters, c.SinceUs = []string{ns.Mount(history.FilterOf(c))}, max(c.SinceUs, ns.CreatedUs)
 	return topic.ValidateFilter(c.Filters[0])
+}
+
+// isTenantLimit reports whether a message was refused at a limit of its publisher's tenant, which is no fault of the cluster. For
+// retained messages, that may also be the tenant's share of the cluster's limit, which the shards report themselves.
+func isTenantLimit(ns *topic.Namespace, err error) bool {
+	if ns == nil || err == nil {
+		return false
+	}
+	queue, _ := errors.AsType[session.FullQueue](err)
+	return queue.Limit == string(shoalpb.LimitTenant) || errors.Is(err, session.ErrRetainFull)
+}
+
+// isTenantFull is isTenantLimit for a CONNECT. A shard does not say which limit for sessions it has met.
+func isTenantFull(ns *topic.Namespace, err error) bool {
+	return ns != nil && (errors.Is(err, session.ErrQuota) || admission.IsRefusal(err, admission.LimitTenantConnections))
 }

@@ -68,7 +68,7 @@ func (b *Bounds) Request() (wait time.Duration) {
 // Wait returns for how long the broker must still not read from the client to enforce all its rates.
 func (b *Bounds) Wait() time.Duration {
 	now := time.Now()
-	wait := max(b.publishes.wait(now), b.requests.wait(now), b.tenantLimiter().wait(now))
+	wait := max(b.publishes.wait(now), b.requests.wait(now), min(b.tenantLimiter().wait(now), b.place.unpaid(now)))
 	for _, m := range b.shared {
 		wait = max(wait, m.wait(now))
 	}

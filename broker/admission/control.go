@@ -40,7 +40,7 @@ func New(c *Config, log *slog.Logger) *Control {
 	a := &Control{
 		Pace: NewPace(float64(c.ConnectRate), time.Now()), log: log, tenants: c.Totals,
 		addresses: NewBans(c.Addresses), logins: NewBans(c.FailedLogins), flapping: NewBans(c.Flapping),
-		users: users{store: c.Store, config: c, byName: make(map[string]*user)},
+		users: users{store: c.Store, config: c, byName: make(map[userKey]*user)},
 	}
 	a.config.Store(c)
 	return a
@@ -73,6 +73,12 @@ func (a *Control) Count(l Limit) { a.hits[l].Add(1) }
 func (a *Control) Refuse(l Limit, t packet.Type) error {
 	a.Count(l)
 	return &packet.Error{Code: limitTable[l].code, Packet: t, Reason: limitTable[l].reason}
+}
+
+// IsRefusal reports whether err is what Refuse returns for l.
+func IsRefusal(err error, l Limit) bool {
+	e, ok := errors.AsType[*packet.Error](err)
+	return ok && e.Reason == limitTable[l].reason
 }
 
 // ErrBannedAddress is the reason to close a connection without an answer.

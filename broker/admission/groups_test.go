@@ -16,7 +16,7 @@ func TestGroupLimitsEachMember(t *testing.T) {
 			Groups: map[string]*UserLimits{"devices": {Quota: Quota{PublishBytesRate: 100}}},
 			Users:  map[string]*UserLimits{"camera": {Quota: Quota{PublishBytesRate: 1000}}},
 		}.WithDefaults()
-		u, l := users{config: &c, byName: map[string]*user{}}, c.NewListener(&ListenerLimits{})
+		u, l := users{config: &c, byName: map[userKey]*user{}}, c.NewListener(&ListenerLimits{})
 		publish := func(name string, bytes int, groups ...string) time.Duration {
 			b := u.enter(&access.Identity{Username: name, Groups: groups}, "id", l)
 			defer u.leave(b, "id")

@@ -2,6 +2,7 @@ package admission
 
 import (
 	"fmt"
+	"math"
 	"time"
 )
 
@@ -68,12 +69,16 @@ func (b *Bounds) ExceededRate(isRequest bool) (worst Rate) {
 // eachPublishRate visits the limits of publishes, with the wait that each asked for last.
 func (b *Bounds) eachPublishRate(visit func(Rate, time.Duration)) {
 	each := func(m *rateLimiter, scope string) {
+		most := time.Duration(math.MaxInt64)
+		if scope == PerTenant {
+			most = b.place.unpaid(time.Now())
+		}
 		packets, bytes := m.buckets()
 		if packets.Rate > 0 {
-			visit(b.rate(KeyPublishRate, scope, packets.Rate), packets.Until(0))
+			visit(b.rate(KeyPublishRate, scope, packets.Rate), min(packets.Until(0), most))
 		}
 		if bytes.Rate > 0 {
-			visit(b.rate(KeyPublishBytesRate, scope, bytes.Rate), bytes.Until(0))
+			visit(b.rate(KeyPublishBytesRate, scope, bytes.Rate), min(bytes.Until(0), most))
 		}
 	}
 	if b.publishes != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/tokenbucket"
 )
 
 // Tenants finds the Tenant of a client that has a Namespace. It is safe for concurrent use, and does not block.
@@ -19,7 +20,7 @@ type Tenant struct {
 	// limiter has the whole rate, and is also charged for what other nodes let through. It is nil for none.
 	limiter atomic.Pointer[rateLimiter]
 
-	received, receivedBytes, limitedBytes, sent, sentBytes, waits atomic.Uint64
+	received, receivedBytes, limited, limitedBytes, sent, sentBytes, waits atomic.Uint64
 
 	mu sync.Mutex
 	// clients is as in user.
@@ -30,8 +31,9 @@ type Tenant struct {
 // TenantCounts are the figures of a Tenant. All but Connections only grow.
 type TenantCounts struct {
 	Connections uint64
-	// The bytes are those of payloads. LimitedBytes are those that count for the rate.
-	Received, ReceivedBytes, LimitedBytes, Sent, SentBytes uint64
+	// The bytes are those of payloads. Limited and LimitedBytes count only while their rate is set, so that a new rate
+	// is not charged for earlier messages.
+	Received, ReceivedBytes, Limited, LimitedBytes, Sent, SentBytes uint64
 	// Waits is how often a publisher has exceeded a rate.
 	Waits uint64
 }
@@ -40,7 +42,9 @@ type TenantCounts struct {
 func (t *Tenant) Counts() TenantCounts {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return TenantCounts{uint64(len(t.clients)), t.received.Load(), t.receivedBytes.Load(), t.limitedBytes.Load(), t.sent.Load(), t.sentBytes.Load(), t.waits.Load()}
+	return TenantCounts{
+		uint64(len(t.clients)), t.received.Load(), t.receivedBytes.Load(), t.limited.Load(), t.limitedBytes.Load(), t.sent.Load(), t.sentBytes.Load(), t.waits.Load(),
+	}
 }
 
 // SetQuota replaces the totals. If it returns true, clients may be waiting under a former rate: see Bounds.Wait.
@@ -68,18 +72,30 @@ func (t *Tenant) ChargeElsewhere(packets, bytes uint64) {
 	}
 }
 
-// Publish counts a PUBLISH, of which limitedBytes count for the rate. It returns for how long the broker must not read from
-// the client.
-func (t *Tenant) Publish(payloadBytes, limitedBytes int) (wait time.Duration) {
+// PublishInTenant counts a PUBLISH for the connection's tenant, if it has one. limitedBytes count for the rate. It returns for how
+// long the broker must not read from the client.
+func (b *Bounds) PublishInTenant(payloadBytes, limitedBytes int) (wait time.Duration) {
+	t := b.Tenant()
+	if t == nil {
+		return 0
+	}
 	t.received.Add(1)
 	t.receivedBytes.Add(uint64(payloadBytes))
-	t.limitedBytes.Add(uint64(limitedBytes))
-	if m := t.limiter.Load(); m != nil {
-		if wait = m.take(time.Now(), limitedBytes); wait > 0 {
-			t.waits.Add(1)
-		}
+	m := t.limiter.Load()
+	if m == nil {
+		return 0
 	}
-	return wait
+	if m.packets.Rate > 0 {
+		t.limited.Add(1)
+	}
+	if m.bytes.Rate > 0 {
+		t.limitedBytes.Add(uint64(limitedBytes))
+	}
+	if now := time.Now(); m.take(now, limitedBytes) > 0 {
+		t.waits.Add(1)
+		return b.place.charge(m, now, limitedBytes)
+	}
+	return 0
 }
 
 // CountSent counts PUBLISH packets for the tenant's clients.
@@ -88,10 +104,43 @@ func (t *Tenant) CountSent(packets, payloadBytes int) {
 	t.sentBytes.Add(uint64(payloadBytes))
 }
 
-// tenantPlace is the place of one connection in its Tenant, whose mu guards isCounted.
+// tenantPlace is the place of one connection in its Tenant, whose mu guards the other fields.
 type tenantPlace struct {
 	tenant    *Tenant
 	isCounted bool
+	// waitsUntil is when the connection has paid its part of the tenant's debt.
+	waitsUntil time.Time
+}
+
+// charge returns the wait for a packet that has left m in debt. It lasts until the debt is paid, but no longer than the packet
+// takes at the connection's share of the rate. So a client that sends little does not wait for one that sends much.
+func (p *tenantPlace) charge(m *rateLimiter, now time.Time, size int) time.Duration {
+	packets, bytes := m.buckets()
+	t := p.tenant
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	shares := float64(len(t.clients) + t.elsewhere + 1) // the extra share pays the debt, even if all clients use theirs
+	unpaid := max(p.waitsUntil.Sub(now), 0)
+	waitFor := func(b tokenbucket.Bucket, cost float64) time.Duration {
+		if b.Tokens >= 0 {
+			return 0
+		}
+		share := tokenbucket.Bucket{Rate: b.Rate / shares}
+		return min(b.Until(0), unpaid+share.Until(cost))
+	}
+	wait := max(waitFor(packets, 1), waitFor(bytes, float64(size)))
+	p.waitsUntil = now.Add(wait)
+	return wait
+}
+
+// unpaid returns what is left of the last wait that charge has returned. p may be nil.
+func (p *tenantPlace) unpaid(now time.Time) time.Duration {
+	if p == nil {
+		return 0
+	}
+	p.tenant.mu.Lock()
+	defer p.tenant.mu.Unlock()
+	return max(p.waitsUntil.Sub(now), 0)
 }
 
 // enter counts the connection if there is room for it, or if mayExceed is set.

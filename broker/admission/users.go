@@ -28,15 +28,18 @@ type users struct {
 
 	mu     sync.Mutex
 	config *Config
-	byName map[string]*user
+	byName map[userKey]*user
 	// sweepAt is the size of byName at which idle users are forgotten.
 	sweepAt int
 }
 
+// userKey has the tenant, because the tokens or certificates of two tenants may have the same user name.
+type userKey struct{ tenant, name string }
+
 // user is a user with limits that has connections here. A user with a publish rate stays
 // after these have ended, so that nobody can avoid the rate by connecting again.
 type user struct {
-	name string
+	key userKey
 	// groups are those of its latest connection, and so is stored. limits has it and configured together, and
 	// is nil if the user has lost its limits.
 	groups             []string
@@ -63,11 +66,12 @@ func (u *users) enterWith(who *access.Identity, stored *Stored, client string, l
 	if configured == nil && stored == nil {
 		return bounds.forConnection()
 	}
-	entry := u.byName[who.Username]
+	key := userKey{who.Namespace.Name(), who.Username}
+	entry := u.byName[key]
 	if entry == nil {
 		u.sweep()
-		entry = &user{name: who.Username, clients: make(map[string]int), bounds: make(map[*Listener]*Bounds)}
-		u.byName[who.Username] = entry
+		entry = &user{key: key, clients: make(map[string]int), bounds: make(map[*Listener]*Bounds)}
+		u.byName[key] = entry
 	}
 	if entry.groups = who.Groups; entry.configured != configured || !entry.stored.equal(stored) {
 		entry.stored = stored
@@ -96,7 +100,7 @@ func (u *users) sweep() {
 		return
 	}
 	now := time.Now()
-	maps.DeleteFunc(u.byName, func(_ string, entry *user) bool { return len(entry.clients) == 0 && entry.limiter.isFull(now) })
+	maps.DeleteFunc(u.byName, func(_ userKey, entry *user) bool { return len(entry.clients) == 0 && entry.limiter.isFull(now) })
 	u.sweepAt = 2 * len(u.byName)
 }
 
@@ -105,9 +109,9 @@ func (u *users) setLimits(c *Config) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.config = c
-	for name, entry := range u.byName {
-		if entry.setLimits(c.ofUser(name, entry.groups)); len(entry.clients) == 0 && entry.limiter == nil {
-			delete(u.byName, name)
+	for key, entry := range u.byName {
+		if entry.setLimits(c.ofUser(key.name, entry.groups)); len(entry.clients) == 0 && entry.limiter == nil {
+			delete(u.byName, key)
 		}
 	}
 }
@@ -136,7 +140,7 @@ func (u *users) leave(b *Bounds, client string) {
 		delete(entry.clients, client)
 	}
 	if len(entry.clients) == 0 && entry.limiter == nil {
-		delete(u.byName, entry.name)
+		delete(u.byName, entry.key)
 	}
 }
 

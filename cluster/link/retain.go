@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/order"
@@ -237,7 +238,9 @@ func (l *Link) replaceByDeletion(p *publish) {
 func (l *Link) retainAnswered(p *publish, x *queuedRetain, a *shoalpb.Answer, err error) {
 	l.pub.registers.finish(x, p.m.Topic)
 	p.endUnderway()
-	if err != nil || a != nil {
+	if tenant, _ := topic.SplitTenant(l.client); tenant != "" && a.GetCode() == shoalpb.Code_CODE_RETAIN_FULL {
+		l.countDrop(loss.TenantLimit)
+	} else if err != nil || a != nil {
 		l.countDrop(loss.RetainLost)
 	}
 	if err != nil {

@@ -39,5 +39,6 @@ const (
 	NotInMemory  Reason = "not_in_memory"    // the message had been evicted from memory
 	RetainFull   Reason = "retain_full"      // too many retained messages were waiting for a shard
 	RetainLost   Reason = "retain_lost"      // the shard did not keep a retained message
+	TenantLimit  Reason = "tenant_limit"     // a tenant had no room for another retained message
 	Redispatch   Reason = "redispatch"       // no other member of its Shared Subscription could get it in time
 )

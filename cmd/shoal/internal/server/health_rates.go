@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
@@ -16,7 +17,9 @@ func (s *Server) rateLimitedClients() (f health.RateLimited) {
 			f.Clients.Example, f.Action = first.Limit+remark, first.Action
 		}
 	}
-	clients := slices.DeleteFunc(s.broker.Delays("", nil), func(d broker.Delay) bool { return d.Cause != broker.DelayRate || !d.IsLasting() })
+	clients := slices.DeleteFunc(s.broker.Delays("", nil), func(d broker.Delay) bool {
+		return d.Cause != broker.DelayRate || !d.IsLasting() || d.Rate.Scope == admission.PerTenant // limitedTenants has these
+	})
 	isNamed := map[string]bool{}
 	for _, d := range clients {
 		isNamed[d.User] = true

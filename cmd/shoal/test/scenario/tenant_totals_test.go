@@ -3,6 +3,7 @@ package scenario_test
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -175,6 +176,85 @@ func TestTenantRateReachesWaitingClient(t *testing.T) {
 		c.limit(nil)
 		if _, err := client.Receive(time.Second); err != nil {
 			t.Errorf("without the limit: %v", err)
+		}
+	})
+}
+
+// TestLargeMessageHoldsOnlyItsSender: another client of the tenant is still read, at the same node and at others.
+func TestLargeMessageHoldsOnlyItsSender(t *testing.T) {
+	runWithTotals(t, &shoalpb.TenantLimits{PublishBytesRate: 10 << 10}, func(t *testing.T, c totalsCluster) {
+		c.connect(0, limitedPort, "camera", packet.CodeSuccess).Publish("image", strings.Repeat("x", 500_000), 1)
+		time.Sleep(countsSpread)
+		for node := range 2 {
+			sensor := c.connect(node, limitedPort, fmt.Sprint(node), packet.CodeSuccess)
+			sensor.Publish("t", "21.5", 1)
+			sensor.Write(&packet.Pingreq{})
+			if _, err := sensor.Receive(time.Second); err != nil {
+				t.Errorf("PINGREQ at node %d: %v", node, err)
+			}
+		}
+	})
+}
+
+// TestTenantRateHoldsAtOnce: also right after another change, and for clients that are connected.
+func TestTenantRateHoldsAtOnce(t *testing.T) {
+	runWithTotals(t, nil, func(t *testing.T, c totalsCluster) {
+		var clients []*mqtttest.Client
+		for node := range 3 {
+			clients = append(clients, c.connect(node, limitedPort, fmt.Sprint(node), packet.CodeSuccess))
+		}
+		expectOutput(t, c.Process(0), "", "tenant", "set", "globex", "--publish-rate=1000")
+		expectOutput(t, c.Process(0), "", "tenant", "set", "acme", "--publish-bytes-rate=10")
+		for _, client := range clients {
+			client.Publish("t", strings.Repeat("x", 1000), 1)
+			client.Write(&packet.Pingreq{})
+		}
+		for node, client := range clients {
+			if p, err := client.Receive(time.Second); err == nil {
+				t.Errorf("node %d goes on reading: %v", node, p)
+			}
+		}
+	})
+}
+
+// TestTenantAtLimitIsOnlyANotice: no customer can make shoal health fail by reaching its totals.
+func TestTenantAtLimitIsOnlyANotice(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		dir := t.TempDir()
+		servertest.WriteFiles(t, dir, map[string]string{"users": servertest.UsersFile("device"), "acl": "pattern readwrite #\n"})
+		c := totalsCluster{servertest.NewCluster(t, servertest.Options{
+			Founders: 1, Flags: []string{"--shards=3", "--password-file=" + filepath.Join(dir, "users"), "--acl-file=" + filepath.Join(dir, "acl")},
+			Config: "listeners: [{name: acme, addr: ':1884', tenant: acme}]\n",
+		}).Start(), t}
+		c.AddTenants("acme")
+		c.limit(&shoalpb.TenantLimits{MaxConnections: 4, MaxSessions: 1, MaxRetainedMessages: 1, MaxBacklogBytes: 1, PublishBytesRate: 1000})
+		const ok, refused = packet.CodeSuccess, packet.CodeQuotaExceeded
+		login := servertest.LoginAs("device")
+		reader := c.connect(0, limitedPort, "reader", ok, append(keptSession, login)...)
+		reader.Subscribe("q", 1)
+		reader.Disconnect()
+		client := c.connect(0, limitedPort, "a", ok, login)
+		sendForCode(client, "q", "1", true)
+		time.Sleep(time.Minute)
+		for range 3 {
+			c.connect(0, limitedPort, "session", refused, append(keptSession, login)...).Close()
+		}
+		if queued, retained := sendForCode(client, "q", "2", false), sendForCode(client, "r", "2", true); queued != refused || retained != refused {
+			t.Fatalf("PUBACK %v and %v", queued, retained)
+		}
+		client.Write(&packet.Publish{Topic: []byte("r"), Payload: []byte("3"), Retain: true})
+		for _, topic := range []string{"q", "r"} {
+			old := c.Process(0).DialPort(limitedPort, packet.V311)
+			old.Connect(mqtttest.ID(topic), mqtttest.KeepAlive(0), login)
+			old.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte("4"), QoS: 1, Retain: topic == "r", PacketID: 1})
+		}
+		c.connect(0, limitedPort, "camera", ok, login).Publish("image", strings.Repeat("x", 100_000), 1)
+		for range 3 {
+			c.connect(0, limitedPort, "connection", refused, login).Close()
+		}
+		time.Sleep(45 * time.Second)
+		if out, err := shoal(c.Process(0), "health"); err != nil || !strings.Contains(out, `Tenant "acme" has reached`) {
+			t.Errorf("%v\n%s", err, out)
 		}
 	})
 }

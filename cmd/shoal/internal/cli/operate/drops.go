@@ -97,6 +97,7 @@ var dropReasonTexts = map[string]map[string]string{
 		"no_member":         "The shared subscription had no client that could take it",
 		"not_in_memory":     "The message had to be read from disk",
 		"no_space":          "There was no disk space to retain the message",
+		"tenant_limit":      "A tenant had no room for another retained message",
 		"retain_full":       "Too many retained messages were waiting for a shard",
 		"retain_lost":       "The shard could not keep the retained message",
 		"history_overtaken": "A history had removed the message before the client read it",

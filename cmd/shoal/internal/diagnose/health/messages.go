@@ -135,9 +135,10 @@ func lossProblem(cause string, byPlace map[Party]replicaLosses) Problem {
 	return p
 }
 
-// isRoutine reports whether dropping for a reason is a part of normal operation. NodeFacts.Rejections has the refusals.
+// isRoutine reports whether dropping for a reason is a part of normal operation. NodeFacts.Rejections has the refusals,
+// and NodeFacts.Tenants the tenants at a limit.
 func isRoutine(reason string) bool {
-	return slices.Contains([]string{"connection_closed", "connection_ended", "session_detached", "expired", "passed_on", "not_authorized", RefusedByClient}, reason)
+	return slices.Contains([]string{"connection_closed", "connection_ended", "session_detached", "expired", "passed_on", "not_authorized", "tenant_limit", RefusedByClient}, reason)
 }
 
 // nodeFailures makes one problem of the failures that nodes have counted, and describes their reasons.

@@ -26,6 +26,9 @@ const (
 	roundPerTenant = time.Millisecond
 )
 
+// quotaPausePerTenant keeps a series of changes from taking a whole CPU, because each visits all tenants.
+const quotaPausePerTenant = 5 * time.Microsecond
+
 // Cluster is what a Meter needs of a *cluster.Node.
 type Cluster interface {
 	Users() *directory.Users
@@ -51,6 +54,11 @@ type account struct {
 	key   key
 	name  string
 	payer uint64
+
+	// quotaMu guards the next two. applied is the record from which the Tenant has its quota.
+	quotaMu          sync.Mutex
+	applied          *shoalpb.StoredTenant
+	hasOutdatedWaits bool
 
 	// Meter.mu guards these.
 	limits *shoalpb.TenantLimits
@@ -105,17 +113,52 @@ func (m *Meter) Account(who *access.Identity) *admission.Tenant {
 	return &m.account(who.Namespace).Tenant
 }
 
+// account returns an account with its present quota, so a new connection never has a former one.
 func (m *Meter) account(ns *topic.Namespace) *account {
 	k := keyOf(ns.Tenant, ns.CreatedUs)
 	found, has := m.open.Load(k)
 	if !has {
-		a := &account{key: k, name: ns.Tenant, payer: topic.TenantPayer(ns.Tenant)}
-		if t := m.cluster.Users().Tenant(ns.Tenant); t != nil { // its first clients may come before the next round
-			a.SetQuota(quotaOf(t.Stored.Limits))
-		}
-		found, _ = m.open.LoadOrStore(k, a)
+		found, _ = m.open.LoadOrStore(k, &account{key: k, name: ns.Tenant, payer: topic.TenantPayer(ns.Tenant)})
 	}
-	return found.(*account)
+	a := found.(*account)
+	a.quotaMu.Lock()
+	defer a.quotaMu.Unlock()
+	m.renewQuota(a)
+	return a
+}
+
+// renewQuota reads the directory while the caller holds a.quotaMu, so an older quota never replaces a newer one.
+func (m *Meter) renewQuota(a *account) {
+	if t := m.cluster.Users().Tenant(a.name); t != nil && t.Stored != a.applied {
+		a.applied, a.hasOutdatedWaits = t.Stored, a.SetQuota(quotaOf(t.Stored.Limits)) || a.hasOutdatedWaits
+	}
+}
+
+// followQuotas brings changed rates to connected clients until ctx ends. It does not wait for a round, in which a client could
+// send thousands of messages.
+func (m *Meter) followQuotas(ctx context.Context, renewWaits func()) {
+	for revision := uint64(0); ctx.Err() == nil; {
+		changed, all := m.cluster.UsersChanged(), m.cluster.Users()
+		if all.TenantsRevision() != revision {
+			revision = all.TenantsRevision()
+			hasOutdatedWaits := false
+			for _, found := range m.open.Range {
+				a := found.(*account)
+				a.quotaMu.Lock()
+				m.renewQuota(a)
+				hasOutdatedWaits, a.hasOutdatedWaits = hasOutdatedWaits || a.hasOutdatedWaits, false
+				a.quotaMu.Unlock()
+			}
+			if hasOutdatedWaits {
+				renewWaits()
+			}
+			task.Pause(ctx, time.Duration(all.CountTenants())*quotaPausePerTenant)
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
 }
 
 func quotaOf(l *shoalpb.TenantLimits) admission.Quota {
@@ -128,6 +171,7 @@ func quotaOf(l *shoalpb.TenantLimits) admission.Quota {
 func (m *Meter) Run(ctx context.Context, renewWaits func()) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
+	calls.Go(func() { m.followQuotas(ctx, renewWaits) })
 	var revision uint64
 	var began, measured, saved time.Time
 	for ctx.Err() == nil {
@@ -137,9 +181,8 @@ func (m *Meter) Run(ctx context.Context, renewWaits func()) {
 			if len(m.accounts) == 0 {
 				began, saved = time.Now(), time.Now()
 			}
-			if revision = all.TenantsRevision(); m.follow(all) {
-				renewWaits()
-			}
+			revision = all.TenantsRevision()
+			m.follow(all)
 		}
 		every := slowRound
 		if len(m.limited) > 0 {
@@ -168,8 +211,8 @@ func (m *Meter) Run(ctx context.Context, renewWaits func()) {
 	}
 }
 
-// follow takes the tenants and their totals from the directory. It reports whether clients wait under a former rate.
-func (m *Meter) follow(all *directory.Users) (hasOutdatedWaits bool) {
+// follow takes the tenants and their totals from the directory.
+func (m *Meter) follow(all *directory.Users) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	former := m.accounts
@@ -180,7 +223,6 @@ func (m *Meter) follow(all *directory.Users) (hasOutdatedWaits bool) {
 		if a.limits = t.Stored.Limits; a.limits.SizeVT() > 0 {
 			m.limited = append(m.limited, a)
 		}
-		hasOutdatedWaits = a.SetQuota(quotaOf(a.limits)) || hasOutdatedWaits
 		return true
 	})
 	for _, a := range former {
@@ -189,7 +231,6 @@ func (m *Meter) follow(all *directory.Users) (hasOutdatedWaits bool) {
 			m.forget(a.key)
 		}
 	}
-	return hasOutdatedWaits
 }
 
 // forget removes what is known of a tenant that is gone. Locked.
@@ -233,7 +274,7 @@ func (m *Meter) measureClients(now time.Time) {
 	t.heardAt = now
 	for _, a := range m.accounts {
 		c := a.Counts()
-		r := nodeRow{Connections: c.Connections, Packets: c.Received, Bytes: c.LimitedBytes, Waits: c.Waits, Traffic: trafficOf(c).plus(m.earlier[a.key])}
+		r := nodeRow{Connections: c.Connections, Packets: c.Limited, Bytes: c.LimitedBytes, Waits: c.Waits, Traffic: trafficOf(c).plus(m.earlier[a.key])}
 		if former := t.row(a.key); r != former {
 			t.set(a.key, r)
 			m.noteRow(m.node, a.key, former, r, now)
