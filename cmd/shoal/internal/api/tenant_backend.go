@@ -17,6 +17,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
@@ -341,12 +342,24 @@ func (t tenantNodes) Explain(ctx context.Context, q peerquery.Subject) (*explain
 // errNeedsClient refuses what would reach beyond the tenant, such as the ban of an address.
 var errNeedsClient = &Refusal{http.StatusBadRequest, "tenant: works here only together with a client"}
 
-// Report is for the operator: its answer has the cluster's names.
+// Report is for the operator: other clients that its answer mentions keep the cluster's names.
 func (t tenantNodes) Report(ctx context.Context, r *peerquery.Report, p peerquery.Params) (any, error) {
-	if p.Client = t.client(p.Client); p.Client == "" {
+	own := p.Client
+	if p.Client, p.Namespace = t.client(own), t.ns; own == "" {
 		return nil, errNeedsClient
 	}
-	return t.all.Nodes.Report(ctx, r, p)
+	answer, err := t.all.Nodes.Report(ctx, r, p)
+	switch page := answer.(type) {
+	case report.Page[types.Ended]:
+		for i := range page.Items {
+			page.Items[i].Client = own
+		}
+	case report.Page[health.Delay]:
+		for i := range page.Items {
+			page.Items[i].Client = own
+		}
+	}
+	return answer, err
 }
 
 func (t tenantNodes) Ban(ctx context.Context, b types.Ban) error {

@@ -35,12 +35,14 @@ type Subject struct {
 	At time.Time
 	// Namespace, unless it is nil, is that of a tenant. Client, Topic and the explanation have its names, and nothing of others.
 	Namespace *topic.Namespace
+	// AskedByTenant is set if a user of that tenant asks, and not the operator.
+	AskedByTenant bool
 }
 
 // explainQuery has the cluster's names.
 type explainQuery struct {
 	Client, Topic string
-	// Namespace, unless it is nil, limits the search for similar names and refused clients to a tenant.
+	// Namespace, unless it is nil, limits the events, and the search for similar names and refused clients, to a tenant.
 	Namespace *topic.Namespace `json:",omitempty"`
 }
 
@@ -56,7 +58,7 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 	defer cancel()
 	a := explain.Node{
 		Node: n.ID, Paths: n.Cluster.Paths(ctx, q.Client, q.Topic), Subscriber: n.Broker.Explain(n.Cluster.Sink(q.Client), q.Topic),
-		Events: n.Broker.Recent(event.Filter{Client: q.Client}),
+		Events: explain.SinceTenant(q.Namespace, n.Broker.Recent(event.Filter{Client: q.Client})),
 	}
 	for share := range a.Paths.Members {
 		clients, taker := n.Broker.ShareMembers(share, q.Topic)
@@ -65,7 +67,7 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 			a.Paths.Takers[share] = append(a.Paths.Takers[share], taker)
 		}
 	}
-	for _, e := range n.Broker.Recent(event.Filter{Topic: q.Topic}) {
+	for _, e := range explain.SinceTenant(q.Namespace, n.Broker.Recent(event.Filter{Topic: q.Topic})) {
 		if e.Client != q.Client && e.Publisher != q.Client { // otherwise it is there already
 			a.Events = append(a.Events, e)
 		}
@@ -130,7 +132,7 @@ func (n *Node) Explain(parent context.Context, q Subject) (*explain.Explanation,
 
 // collectFacts takes the cluster's names.
 func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, error) {
-	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At}
+	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At, AskedByTenant: q.AskedByTenant}
 	var o report.Overview
 	var err error
 	var wg sync.WaitGroup
@@ -170,10 +172,10 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 	addShardAndSilentNodes(f, &o)
 	if f.Connector == nil { // rules and bans do not apply to connectors
 		f.Rules = n.rulesOf(f, n.Cluster.Users())
-		n.addRulesOfDevice(ctx, f)
-		f.Bans = n.operatorBansOf(f)
+		n.addRulesOfDevice(ctx, f, q.Namespace)
+		f.Bans = n.operatorBansOf(f, q.Namespace)
 	}
-	f.Denials = n.denialsOf(ctx, f)
+	f.Denials = n.denialsOf(ctx, f, q.Namespace)
 	return f, nil
 }
 
@@ -206,13 +208,16 @@ func addShardAndSilentNodes(f *explain.Facts, o *report.Overview) {
 
 // operatorBansOf returns the bans by operators of the client, and of the users and addresses with which it
 // came lately.
-func (n *Node) operatorBansOf(f *explain.Facts) (bans []explain.Ban) {
+func (n *Node) operatorBansOf(f *explain.Facts, ns *topic.Namespace) (bans []explain.Ban) {
 	var users []string
 	var from []netip.Addr
 	for i := range f.Nodes {
 		for _, e := range f.Nodes[i].Events {
-			if e.Client == f.Client {
-				users, from = append(users, e.User), append(from, e.Address.Addr().Unmap())
+			if e.Client != f.Client {
+				continue
+			}
+			if from = append(from, e.Address.Addr().Unmap()); !n.isStranger(ns, e.User, e.Time) {
+				users = append(users, e.User)
 			}
 		}
 	}

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
@@ -22,9 +25,9 @@ const maxNamedLevels = 8
 func (n *Node) devicesOf(ctx context.Context, q Subject) (own *devices.Device, named []devices.Device) {
 	ns := q.Namespace
 	client, _ := ns.UnmountClient(q.Client)
-	topic, _ := ns.Unmount(q.Topic)
+	name, _ := ns.Unmount(q.Topic)
 	queries := []devices.Query{{Client: client, Namespace: ns}}
-	for _, level := range strings.SplitN(topic, "/", maxNamedLevels) {
+	for _, level := range strings.SplitN(name, "/", maxNamedLevels) {
 		queries = append(queries, devices.Query{Client: level, Namespace: ns}, devices.Query{User: level, Namespace: ns})
 	}
 	found := n.Devices.Lookup(ctx, queries)
@@ -52,12 +55,19 @@ func (n *Node) checkAccess(ctx context.Context, q types.AccessQuestion) (types.A
 }
 
 // addRulesOfDevice adds what rule check says about a client that is not connected, if it logs in as it last did.
-func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
+func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts, ns *topic.Namespace) {
 	d := f.Device
 	if d == nil || d.State == devices.Connected || d.User == "" {
 		return
 	}
 	q := types.AccessQuestion{User: d.User, Client: f.Client, Listener: d.Listener, Address: d.Address, Action: "connect"}
+	var seen time.Time
+	if d.LastSeen != nil {
+		seen = d.LastSeen.Time
+	}
+	if n.isStranger(ns, d.User, seen) {
+		q.User = noName // so the answer is the one for a user that does not exist
+	}
 	a, err := n.checkAccess(ctx, q)
 	if err != nil || a.Listeners == nil {
 		return
@@ -69,7 +79,8 @@ func (n *Node) addRulesOfDevice(ctx context.Context, f *explain.Facts) {
 		}
 	}
 	if !a.Allowed {
-		f.Rules.User, f.Rules.CannotConnect = d.User, a.Reason
+		why := strings.Replace(a.Reason, strconv.Quote(access.Logged(noName)), strconv.Quote(access.Logged(d.User)), 1)
+		f.Rules.User, f.Rules.CannotConnect = d.User, n.withoutPaths(ns, why)
 		return
 	}
 	if f.Rules.Known || f.Topic == "" {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
 )
@@ -33,7 +34,8 @@ func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 		return ok
 	}
 	a.Published = events.Published(q.Topic, resembles)
-	for _, e := range events.Recent(event.Filter{}) {
+	a.Published.Latest = explain.SinceTenant(q.Namespace, a.Published.Latest)
+	for _, e := range explain.SinceTenant(q.Namespace, events.Recent(event.Filter{})) {
 		switch {
 		case e.Client == q.Client || !isOwn(e.Client):
 		case e.Kind == event.Refuse:
@@ -47,7 +49,7 @@ func (n *Node) addPublishers(a *explain.Node, q explainQuery) {
 	})
 	a.Refused = first(a.Refused, func(a, b event.Event) int { return explain.CompareSuspects(q.Topic, &a, &b) })
 	var wills []event.Event
-	for _, e := range events.Declared(event.Filter{Topic: q.Topic}) {
+	for _, e := range explain.SinceTenant(q.Namespace, events.Declared(event.Filter{Topic: q.Topic})) {
 		if !isOwn(e.Client) {
 			continue
 		}
@@ -86,7 +88,7 @@ func first(list []event.Event, compare func(a, b event.Event) int) []event.Event
 
 // denialsOf returns the rules behind the latest messages and subscriptions that were refused. Events do not
 // have them, so it asks the present rules.
-func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.Denial) {
+func (n *Node) denialsOf(ctx context.Context, f *explain.Facts, ns *topic.Namespace) (list []explain.Denial) {
 	actions := map[string]string{event.DeniedPublish: "publish", event.DeniedSubscribe: "subscribe"}
 	var denied []event.Event
 	for i := range f.Nodes {
@@ -97,6 +99,9 @@ func (n *Node) denialsOf(ctx context.Context, f *explain.Facts) (list []explain.
 		}
 	}
 	for _, e := range first(denied, latestFirst) {
+		if n.isStranger(ns, e.User, e.Time) {
+			continue
+		}
 		q := types.AccessQuestion{User: e.User, Client: e.Client, Action: actions[e.Reason], Topic: e.Topic, QoS: int(e.QoS), Retain: e.Retain}
 		if e.Address.IsValid() {
 			q.Address = e.Address.Addr().String()

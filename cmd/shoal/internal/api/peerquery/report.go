@@ -4,6 +4,7 @@ import (
 	"context"
 	"reflect"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 )
 
@@ -23,6 +24,8 @@ type Params struct {
 	Address, Client, User, Node string
 	Cursor                      string
 	Limit                       int
+	// Namespace, unless it is nil, is the tenant of Client. Client and the answer have the cluster's names.
+	Namespace *topic.Namespace
 }
 
 // Reports has all reports. It does not change after the package is initialized.

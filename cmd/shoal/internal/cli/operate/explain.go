@@ -50,6 +50,9 @@ not in a connector's target.`,
 		if client != "" && connector != "" || client+connector+topic == "" {
 			return cli.Usage(errors.New("want --client, --topic or both; --connector takes the place of --client"))
 		}
+		if connector != "" && cmd.Flags().Changed("tenant") {
+			return cli.Usage(errors.New("connectors are the operator's: leave out --tenant, and give --topic with the tenant's mountpoint"))
+		}
 		if connector != "" {
 			client = session.ConnectorPrefix + strings.TrimPrefix(connector, session.ConnectorPrefix)
 		}

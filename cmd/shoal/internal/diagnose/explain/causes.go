@@ -413,7 +413,7 @@ func limitText(f *facts, r Reason) string {
 const (
 	useQoS1      = "Publish and subscribe with QoS 1 if no message may be lost."
 	keepWithQoS1 = "Publish and subscribe with QoS 1 if messages have to wait for the client."
-	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages: for an offline session, with shoal session limit. Without that limit, add disk space or memory."
+	enlargeQueue = "Let the client read faster or reconnect sooner, or raise max-queued-messages: for an offline session, with `shoal session limit`. Without that limit, add disk space or memory."
 	readFaster   = "Subscribe with QoS 1 if no message may be lost, or let the client read faster."
 	keepUp       = "Let the client read faster, or give it a persistent session, whose messages wait on disk."
 	expireLater  = "Publish with a longer Message Expiry Interval, or let the client reconnect sooner. The key message-expiry may have set the interval."
@@ -575,7 +575,7 @@ func checkRetained(f *facts) *verdict {
 	p := f.published.latest
 	if f.Retained == nil {
 		if e := lastTopicEvent(f, event.Clear); e != nil && (p == nil || p.Retain && p.Time.Before(e.Time.Add(clockError))) {
-			return &verdict{RetainedCleared, fmt.Sprintf("The retained message of %q was deleted %s by %s.", f.Topic, f.ago(e.Time), publisherText(e.Client)),
+			return &verdict{RetainedCleared, fmt.Sprintf("The retained message of %q was deleted %s by %s.", f.Topic, f.ago(e.Time), f.publisherText(e.Client)),
 				"Publish it again with RETAIN 1. An empty retained message deletes the former one."}
 		}
 		if p != nil && p.Retain && p.Expires && p.Time.Before(f.subscribed.after) {

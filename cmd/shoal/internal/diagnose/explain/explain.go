@@ -50,12 +50,12 @@ func Explain(in *Facts) *Explanation {
 	stages, checks := f.tables()
 	for _, s := range stages {
 		if text := s.text(f); text != "" {
-			x.Steps = append(x.Steps, Step{s.about, text})
+			x.Steps = append(x.Steps, Step{s.about, f.fitCommands(text)})
 		}
 	}
 	for _, c := range checks {
 		if v := c(f); v != nil {
-			x.Reason, x.Verdict, x.Todo = v.reason, v.text, v.todo
+			x.Reason, x.Verdict, x.Todo = v.reason, v.text, f.fitCommands(v.todo)
 			break
 		}
 	}

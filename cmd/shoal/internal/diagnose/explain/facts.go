@@ -19,6 +19,9 @@ import (
 type Facts struct {
 	// One of Client and Topic may be empty.
 	Client, Topic string
+	// Tenant is the tenant whose names these facts have, nil for none. AskedByTenant is set if one of its users asks.
+	Tenant        *topic.Namespace
+	AskedByTenant bool
 	// Now is the present time. At is the time that the question is about, zero for now.
 	Now, At time.Time
 	// Session is nil if the client has none. Unreadable says why it is unknown whether there is

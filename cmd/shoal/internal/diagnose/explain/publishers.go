@@ -61,22 +61,27 @@ func newPublished(f *Facts) published {
 // isNone reports whether no node remembers any message of the topic.
 func (p *published) isNone() bool { return p.latest == nil && p.later == nil }
 
-func publisherText(client string) string {
-	if client == "" {
-		return "the server or its HTTP API"
+func (f *facts) publisherText(client string) string {
+	switch {
+	case client != "":
+		return fmt.Sprintf("%q", client)
+	case f.Tenant != nil:
+		return "the operator or the server"
 	}
-	return fmt.Sprintf("%q", client)
+	return "the server or its HTTP API"
 }
 
 // publishedText says what is remembered of the topic's messages.
 func (f *facts) publishedText() (text string) {
 	switch p := &f.published; {
 	case p.latest != nil:
-		text = fmt.Sprintf("The latest message of %q was published %s by %s, with QoS %d.", f.Topic, f.ago(p.latest.Time), publisherText(p.latest.Client), p.latest.QoS)
+		text = fmt.Sprintf("The latest message of %q was published %s by %s, with QoS %d.", f.Topic, f.ago(p.latest.Time), f.publisherText(p.latest.Client), p.latest.QoS)
 	case p.later != nil:
 		text = fmt.Sprintf("The nodes remember only the first and the latest message of %q: one %s, and one %s.", f.Topic, f.ago(p.later.First), f.ago(p.later.Time))
 	case p.since.IsZero():
 		return "No node remembers what was published."
+	case f.Tenant != nil && p.since.Equal(addedAt(f.Tenant)):
+		text = fmt.Sprintf("No client has published to %q since the tenant was added %s.", f.Topic, f.ago(p.since))
 	case p.crowded:
 		text = fmt.Sprintf("The nodes have forgotten the messages before one %s. No client has published to %q since.", f.ago(p.since), f.Topic)
 	default:
@@ -249,7 +254,7 @@ func checkOtherTopic(f *facts) *verdict {
 		refused = fmt.Sprintf(" That message was refused: %s.", by.Reason)
 	}
 	return &verdict{best.reason, fmt.Sprintf("Probably the publisher has the wrong topic: %s published to %q %s. That is not %q: %s.%s %s%s",
-		publisherText(by.Client), by.Topic, f.ago(by.Time), f.Topic, best.why, refused, f.publishedText(), f.silenceText()),
+		f.publisherText(by.Client), by.Topic, f.ago(by.Time), f.Topic, best.why, refused, f.publishedText(), f.silenceText()),
 		"Correct the topic of the publisher, or subscribe to the one that it uses."}
 }
 

@@ -48,7 +48,7 @@ func isOrAre[N int | uint64](n N) string {
 	return "are"
 }
 
-// namesText returns the first few of a list of names.
+// namesText returns the first few of a list of names. "" stands for a client of the operator, whose name a tenant is not told.
 func namesText(names []string) string {
 	const few = 3
 	quoted := make([]string, 0, few+1)
@@ -57,7 +57,11 @@ func namesText(names []string) string {
 			quoted = append(quoted, fmt.Sprintf("%d more", len(names)-few))
 			break
 		}
-		quoted = append(quoted, fmt.Sprintf("%q", n))
+		if n == "" {
+			quoted = append(quoted, "a client of the operator")
+		} else {
+			quoted = append(quoted, fmt.Sprintf("%q", n))
+		}
 	}
 	if n := len(quoted); n > 1 {
 		return strings.Join(quoted[:n-1], ", ") + " and " + quoted[n-1]
