@@ -22,7 +22,7 @@ const (
 func findBirths(r *request, t sparkplug.Topic) func(time.Time) sparkplug.Birth {
 	var seen topics.Messages
 	if !t.IsBirth() {
-		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "") // without them, aliases have no names
+		seen, _ = r.backend.Topics.Messages(r.Context(), t.Birth(), "", time.Time{}) // without them, aliases have no names
 	}
 	ofConnector := sync.OnceValue(func() sparkplug.Birth {
 		if !t.IsBirth() {

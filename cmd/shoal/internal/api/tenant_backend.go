@@ -251,12 +251,12 @@ func (t tenantTopics) List(ctx context.Context, q topics.Query) (topics.List, er
 	return l, err
 }
 
-func (t tenantTopics) Messages(ctx context.Context, name, cursor string) (topics.Messages, error) {
-	page, err := t.all.Topics.Messages(ctx, t.ns.Mount(name), cursor)
+func (t tenantTopics) Messages(ctx context.Context, name, cursor string, _ time.Time) (topics.Messages, error) {
+	page, err := t.all.Topics.Messages(ctx, t.ns.Mount(name), cursor, time.UnixMicro(int64(t.ns.CreatedUs)))
 	page.Silent, page.Items = withoutReasons(page.Silent), ownItems(page.Items, func(m topics.Message) (topics.Message, bool) {
 		m.Publisher = t.publisher(m.Publisher)
 		m.Properties.Unmount(t.ns)
-		return m, m.Time.UnixMicro() >= int64(t.ns.CreatedUs)
+		return m, true
 	})
 	return page, err
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
@@ -13,7 +14,7 @@ import (
 // Topics shows the topics of the cluster and their messages.
 type Topics interface {
 	List(context.Context, topics.Query) (topics.List, error)
-	Messages(ctx context.Context, topic, cursor string) (topics.Messages, error)
+	Messages(ctx context.Context, topic, cursor string, since time.Time) (topics.Messages, error)
 }
 
 // listTopics has the beginnings of payloads only for a role that may read payloads.
@@ -38,7 +39,7 @@ func topicMessages(r *request) (topics.Messages, error) {
 	if q.Topic == "" {
 		return topics.Messages{}, &Refusal{http.StatusBadRequest, "a parameter is missing: want topic"}
 	}
-	m, err := r.backend.Topics.Messages(r.Context(), q.Topic, q.Cursor)
+	m, err := r.backend.Topics.Messages(r.Context(), q.Topic, q.Cursor, time.Time{})
 	if errors.Is(err, topics.ErrCursor) {
 		return m, &Refusal{http.StatusBadRequest, err.Error()}
 	}

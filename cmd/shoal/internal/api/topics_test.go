@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/topics"
 )
@@ -16,7 +17,7 @@ type noTopics struct{}
 
 func (noTopics) List(context.Context, topics.Query) (topics.List, error) { return topics.List{}, nil }
 
-func (noTopics) Messages(context.Context, string, string) (topics.Messages, error) {
+func (noTopics) Messages(context.Context, string, string, time.Time) (topics.Messages, error) {
 	return topics.Messages{}, nil
 }
 

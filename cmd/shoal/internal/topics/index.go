@@ -12,8 +12,8 @@ import (
 
 const (
 	// topicBytes is about what a topic takes in an index, without its name; countBytes is added for
-	// each node that has counted it.
-	topicBytes, countBytes = 128, 32
+	// each node that has counted it, and for a recount.
+	topicBytes, countBytes = 144, 32
 	// rateWindow is the time constant of the moving average of rates.
 	rateWindow = 10 * time.Second
 )
@@ -36,14 +36,30 @@ type index struct {
 }
 
 type topicState struct {
-	name     string
+	name string
+	counter
+	firstAt, lastAt int64   // of the messages, in Unix milliseconds
+	lastFrom        *string // the node that got the last one
+	// retainedIn is the start of the last scan that found a retained message, in Unix microseconds; 0 for none.
+	retainedIn int64
+	recount    *recount // nil unless the topic is older than its tenant
+}
+
+type counter struct {
 	messages uint64
 	fresh    uint64 // messages that are not yet in rate
 	rate     float64
-	lastAt   int64   // of the last message, in Unix milliseconds
-	lastFrom *string // the node that got it
-	// retainedIn is the number of the last scan that found a retained message, 0 for none.
-	retainedIn uint32
+}
+
+func (c *counter) count(messages uint64, areEarlier bool) {
+	if c.messages += messages; !areEarlier {
+		c.fresh += messages
+	}
+}
+
+// updateRate moves the rate by a share towards that of the last seconds.
+func (c *counter) updateRate(share, seconds float64) {
+	c.rate, c.fresh = c.rate+share*(float64(c.fresh)/seconds-c.rate), 0
 }
 
 // source is what an index knows of one run of a node's Tap.
@@ -94,11 +110,17 @@ func (x *index) apply(node string, c *Changes, now time.Time) {
 			x.room -= countBytes // if that is too much, no more topics are added
 		}
 		s.counts[t] = change.Messages
-		t.messages += change.Messages - before
-		if !change.Earlier {
-			t.fresh += change.Messages - before
+		at := now.UnixMilli() - change.AgeMillis
+		if first := at - change.SpanMillis; t.messages == 0 || first < t.firstAt && !known {
+			t.firstAt = first
 		}
-		if at := now.UnixMilli() - change.AgeMillis; at >= t.lastAt {
+		t.count(change.Messages-before, change.Earlier)
+		if r := t.recount; r != nil && !known && at-change.SpanMillis < r.from {
+			r.from = 0 // these may be older than the tenant too, so it begins anew
+		} else if r != nil {
+			r.count(change.Messages-before, change.Earlier)
+		}
+		if at >= t.lastAt {
 			t.lastAt, t.lastFrom = at, s.node
 		}
 	}
@@ -148,13 +170,15 @@ func (x *index) endRound(silent []SilentNode, now time.Time) {
 	// At first the rate is the plain average, so that it does not have to climb from 0.
 	share := max(1-math.Exp(-passed/rateWindow.Seconds()), passed/now.Sub(x.start).Seconds())
 	for _, t := range x.sorted {
-		t.rate, t.fresh = t.rate+share*(float64(t.fresh)/passed-t.rate), 0
+		if t.updateRate(share, passed); t.recount != nil {
+			t.recount.updateRate(share, passed)
+		}
 	}
 	x.updatedAt = now
 }
 
 // markRetained adds topics that a scan of the retained messages has found.
-func (x *index) markRetained(names []string, scan uint32) {
+func (x *index) markRetained(names []string, scan int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, name := range names {
@@ -166,7 +190,7 @@ func (x *index) markRetained(names []string, scan uint32) {
 }
 
 // endScan forgets the retained messages that a complete scan has not found.
-func (x *index) endScan(scan uint32) {
+func (x *index) endScan(scan int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	isUnused := func(t *topicState) bool { return t.retainedIn == 0 && t.messages == 0 }

@@ -102,6 +102,9 @@ func (x *index) list(q *Query) List {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	l := List{Since: x.since.Round(0), Sampling: x.sampling, Full: x.full, Silent: x.silent}
+	if created := createdAt(q.Namespace); created.After(l.Since) {
+		l.Since = created
+	}
 	best := bestRows{limit: q.Limit, compare: Orders[cmp.Or(q.Sort, "name")], rows: []Row{}}
 	search, isFlat := strings.ToLower(q.Search), q.Filter != "" || q.Search != ""
 	var row Row
@@ -140,31 +143,6 @@ func (x *index) below(branch string) iter.Seq[*topicState] {
 		for _, t := range x.sorted[first:] {
 			if !strings.HasPrefix(t.name, branch) || !yield(t) {
 				return
-			}
-		}
-	}
-}
-
-// belowInTenant is below with the names of a tenant, if ns is not nil. Each topic is valid only until the next one.
-func (x *index) belowInTenant(branch string, ns *topic.Namespace) iter.Seq[*topicState] {
-	if ns == nil {
-		return x.below(branch)
-	}
-	branches := []string{ns.Mount(branch)}
-	if branch == "" {
-		branches = []string{topic.JoinTenant(ns.Tenant, ""), ns.Mountpoint}
-	}
-	return func(yield func(*topicState) bool) {
-		var own topicState
-		for _, b := range branches {
-			for t := range x.below(b) {
-				if own = *t; t.lastAt < int64(ns.CreatedUs/1000) { // the messages are from before the tenant
-					own = topicState{retainedIn: t.retainedIn}
-				}
-				name, ok := ns.Unmount(t.name)
-				if own.name = name; ok && (own.messages > 0 || own.retainedIn != 0) && !yield(&own) {
-					return
-				}
 			}
 		}
 	}

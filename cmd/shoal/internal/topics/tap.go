@@ -73,6 +73,8 @@ type Change struct {
 	// Messages is the count since the watch began.
 	Messages  uint64 `json:"n"`
 	AgeMillis int64  `json:"a,omitempty"`
+	// SpanMillis is the time from the first of the messages to the last, rounded up.
+	SpanMillis int64 `json:"s,omitempty"`
 	// Earlier means that the messages may be older than the reader, so they say nothing about a rate.
 	Earlier bool `json:"e,omitempty"`
 }

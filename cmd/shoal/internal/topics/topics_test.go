@@ -118,7 +118,7 @@ func (c *testCluster) expect(q Query, want string) {
 
 func (c *testCluster) messages(topic, cursor string) Messages {
 	c.t.Helper()
-	m, err := c.tree.Messages(c.t.Context(), topic, cursor)
+	m, err := c.tree.Messages(c.t.Context(), topic, cursor, time.Time{})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -329,7 +329,7 @@ func TestMessages(t *testing.T) {
 		if payloads != "012" || got.Skipped {
 			c.t.Errorf("got %q; want 012", payloads)
 		}
-		if _, err := c.tree.Messages(c.t.Context(), "x", "a=noon"); !errors.Is(err, ErrCursor) {
+		if _, err := c.tree.Messages(c.t.Context(), "x", "a=noon", time.Time{}); !errors.Is(err, ErrCursor) {
 			c.t.Errorf("a wrong cursor: %v", err)
 		}
 	})

@@ -166,8 +166,9 @@ func (t *Tree) update(ctx context.Context, x *index) {
 
 // scanRetained reads the topics of all retained messages again and again, until ctx ends.
 func (t *Tree) scanRetained(ctx context.Context, x *index) {
-	for scan := uint32(1); ; scan++ {
+	for {
 		began, complete := time.Now(), true
+		scan := began.UnixMicro()
 		for cursor, more := "", true; more; {
 			names, next, ok, err := t.cluster.Retained(ctx, cursor)
 			x.markRetained(names, scan)
@@ -224,12 +225,18 @@ type Messages struct {
 var ErrCursor = errors.New("invalid cursor: use the value of next in the previous answer")
 
 // Messages returns the messages of a topic that all nodes got after a cursor; "" means the latest that they have.
-func (t *Tree) Messages(ctx context.Context, topic, cursor string) (Messages, error) {
+// It leaves out those from before since, unless that is zero.
+func (t *Tree) Messages(ctx context.Context, topic, cursor string, since time.Time) (Messages, error) {
 	after, err := parseCursor(cursor)
 	if err != nil {
 		return Messages{}, err
 	}
 	nodes := t.cluster.Nodes()
+	for _, node := range nodes {
+		if after[node].Before(since) {
+			after[node] = since.Add(-time.Nanosecond)
+		}
+	}
 	answers := make([]Recent, len(nodes))
 	all := Messages{Items: []Message{}}
 	all.Silent = askEach(nodes, func(i int, node string) (err error) {
@@ -242,7 +249,7 @@ func (t *Tree) Messages(ctx context.Context, topic, cursor string) (Messages, er
 		for _, m := range answers[i].Messages {
 			all.Items, newest = append(all.Items, m), m.Time
 		}
-		all.Skipped = all.Skipped || answers[i].Skipped
+		all.Skipped = all.Skipped || answers[i].Skipped && cursor != ""
 		if newest.IsZero() {
 			newest = time.Unix(0, 0)
 		}

@@ -64,6 +64,7 @@ type entry struct {
 	topic    string
 	messages uint64
 	version  uint64 // of the stripe, after the last message
+	firstAt  time.Duration
 	last     record
 }
 
@@ -101,7 +102,9 @@ func (w *watch) observe(m *shoalpb.Message) {
 	at := max(time.Since(w.start), 1)
 	s.version += uint64(weight)
 	if e := w.entryOf(s, m.Topic); e != nil {
-		at = max(at, e.last.at+1)
+		if at = max(at, e.last.at+1); e.messages == 0 {
+			e.firstAt = at
+		}
 		e.messages, e.version = e.messages+uint64(weight), s.version
 		w.grow(&e.last, min(sizeOf(m), maxLastBytes))
 		e.last.set(m, at)
@@ -163,7 +166,8 @@ func (s *stripe) appendChanges(list []Change, after uint64, now time.Duration) (
 		s.mu.Lock()
 		for _, e := range part {
 			if e.version > after {
-				changed = append(changed, Change{e.topic, e.messages, max(now-e.last.at, 0).Milliseconds(), after == 0})
+				span := e.last.at - e.firstAt + time.Millisecond - 1
+				changed = append(changed, Change{e.topic, e.messages, max(now-e.last.at, 0).Milliseconds(), span.Milliseconds(), after == 0})
 			}
 		}
 		s.mu.Unlock()
