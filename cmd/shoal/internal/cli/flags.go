@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -58,15 +57,20 @@ func argsError(cmd *cobra.Command, args []string, err error) error {
 	return fmt.Errorf("%s (see %s --help)", text, cmd.CommandPath())
 }
 
+// FirstArgMayBeEmpty is the annotation of a command that gives an empty first argument a meaning.
+const FirstArgMayBeEmpty = "first-arg-may-be-empty"
+
 // rejectEmptyArg refuses an empty argument. It is usually an unset shell variable, and the command would
 // act on all objects instead of one.
 func rejectEmptyArg(cmd *cobra.Command, args []string) error {
-	i := slices.Index(args, "")
-	if i < 0 {
-		return nil
+	_, firstMayBeEmpty := cmd.Annotations[FirstArgMayBeEmpty]
+	for i, arg := range args {
+		if arg == "" && (i > 0 || !firstMayBeEmpty) {
+			names := strings.Fields(cmd.Use)[1:]
+			return fmt.Errorf("%s is empty (see %s --help)", strings.Trim(names[min(i, len(names)-1)], "[]."), cmd.CommandPath())
+		}
 	}
-	names := strings.Fields(cmd.Use)[1:]
-	return fmt.Errorf("%s is empty (see %s --help)", strings.Trim(names[min(i, len(names)-1)], "[]."), cmd.CommandPath())
+	return nil
 }
 
 // flagNames returns how a flag can be written.

@@ -152,3 +152,15 @@ func TestEmptyNameIsNotEverybody(t *testing.T) {
 		n.says("rule list", "# 1", "!# 2")
 	})
 }
+
+func TestRuleCheckOfAnonymousClient(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startUsersNode(t, t.TempDir(), "")
+		if out, _ := n.run("", "rule", "check", "", "publish", "x"); !strings.Contains(out, "anonymous") {
+			t.Errorf("the answer for an empty USER is %q", out)
+		}
+		if _, err := n.run("", "rule", "check", "", "publish", ""); err == nil || !strings.Contains(err.Error(), "TOPIC is empty") {
+			t.Errorf("an empty TOPIC: %v", err)
+		}
+	})
+}

@@ -271,6 +271,7 @@ The answer is yes if any listener that has the user allows it. Where listeners o
 log in differ, the command lists them all. An empty USER is an anonymous client.
 
   shoal rule check sensor-17 publish plant/sensor-17/temperature`,
+		Annotations: map[string]string{cli.FirstArgMayBeEmpty: ""},
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	var q types.AccessQuestion
