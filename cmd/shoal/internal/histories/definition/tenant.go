@@ -53,8 +53,28 @@ func keysInTenant(k *shoalpb.HistoryKeys, ns *topic.Namespace) *shoalpb.HistoryK
 	return own
 }
 
-// ownFilters returns what a filter of the cluster matches in a tenant, by its names. No filter has a wildcard for a first level
-// with $, so $SYS stands for all of them.
+// anyReserved, as the first level of a filter from InTenant, matches every level that begins with $. MQTT has no wildcard for that,
+// and allows no filter with this level.
+const anyReserved = "$+"
+
+// Matches is topic.MatchOne for a filter of a history, which may come from InTenant.
+func Matches(filter, name string) bool { return topic.MatchOne(resolve(filter, name), name) }
+
+// Intersects is topic.Intersects for such filters.
+func Intersects(a, b string) bool { return topic.Intersects(resolve(a, b), resolve(b, a)) }
+
+// resolve replaces anyReserved in a filter with the first level of another filter or name, if it matches that level.
+func resolve(filter, other string) string {
+	if rest, ok := strings.CutPrefix(filter, anyReserved); ok && strings.HasPrefix(other, "$") {
+		level, _, _ := strings.Cut(other, "/")
+		if level != anyReserved {
+			return level + rest
+		}
+	}
+	return filter
+}
+
+// ownFilters returns what a filter of the cluster matches in a tenant, by its names.
 func ownFilters(filter string, ns *topic.Namespace) []string {
 	if rest, ok := below(filter, ns.Mountpoint); ok && rest != "" && rest[0] != '$' {
 		return []string{rest}
@@ -63,9 +83,9 @@ func ownFilters(filter string, ns *topic.Namespace) []string {
 	switch {
 	case !ok || filter[0] != '$' || rest == "":
 	case rest == "#":
-		return []string{"$SYS/#"}
+		return []string{anyReserved + "/#"}
 	case rest[0] == '+':
-		return []string{"$SYS" + rest[1:]}
+		return []string{anyReserved + rest[1:]}
 	case rest[0] == '$':
 		return []string{rest}
 	}

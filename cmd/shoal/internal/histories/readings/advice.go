@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -56,7 +56,7 @@ func (v *view) advice(history string, f *fact, d Doubt) string {
 func keysFor(all *shoalpb.HistoryKeys, name string) *shoalpb.TopicKeys {
 	k := &shoalpb.TopicKeys{Device: all.GetDevice(), Time: all.GetTime(), TimeFormat: all.GetTimeFormat(), TimeZone: all.GetTimeZone()}
 	for _, x := range slices.Backward(all.GetForTopics()) {
-		if !topic.MatchOne(x.Filter, name) {
+		if !definition.Matches(x.Filter, name) {
 			continue
 		}
 		if len(x.Device) > 0 {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 )
 
@@ -63,7 +63,7 @@ func mayShareRows(a, b []string, level int) bool {
 		x, _ = cutLevels(x, level)
 		return slices.ContainsFunc(b, func(y string) bool {
 			y, _ = cutLevels(y, level)
-			return topic.Intersects(x, y)
+			return definition.Intersects(x, y)
 		})
 	})
 }

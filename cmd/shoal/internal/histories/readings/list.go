@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
-	shoalpb "github.com/shoalmq/shoal/proto"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 )
 
 const (
@@ -62,7 +61,7 @@ type lister struct {
 	similar  []string // see List.Similar
 	asked    []string // Fields, and then those of Limits and Order
 	search   string   // in lower case
-	kept     *shoalpb.HistoryCursor
+	notKept  []string // the filters of Part.Excluded that name no device
 	excluded []exclusion
 
 	window   *window  // may be nil
@@ -264,13 +263,13 @@ func newLister(x *index, p *Part, now time.Time) *lister {
 	l := &lister{
 		Part: p, view: view{index: x, frontier: x.frontier()}, nowUs: uint64(now.UnixMicro()),
 		limited: slices.Sorted(maps.Keys(p.Limits)), isFound: make([]bool, len(p.Limits)),
-		search: strings.ToLower(p.Search), kept: &shoalpb.HistoryCursor{Filters: p.Topics}, window: x.windowFor(&p.Query),
+		search: strings.ToLower(p.Search), window: x.windowFor(&p.Query),
 	}
 	for _, text := range p.Excluded {
 		if x, ok := parseExclusion(text); ok {
 			l.excluded = append(l.excluded, x)
 		} else {
-			l.kept.Excluded = append(l.kept.Excluded, text)
+			l.notKept = append(l.notKept, text)
 		}
 	}
 	if l.asked = slices.Concat(p.Fields, l.limited); p.Order.ByField {
@@ -283,9 +282,13 @@ func newLister(x *index, p *Part, now time.Time) *lister {
 func (l *lister) selects(e *entry, row string) bool {
 	name, device := e.split()
 	return (l.Client == "" || e.publisher == l.Client) && (l.Filter == "" || topic.MatchOne(l.Filter, name)) &&
-		(l.search == "" || strings.Contains(strings.ToLower(row), l.search)) && history.Selects(l.kept, name) &&
+		(l.search == "" || strings.Contains(strings.ToLower(row), l.search)) && (len(l.Topics) == 0 || matchesAny(l.Topics, name)) && !matchesAny(l.notKept, name) &&
 		!slices.ContainsFunc(l.excluded, func(x exclusion) bool { return x.device == device && topic.MatchOne(x.filter, name) }) &&
 		!l.view.index.isOnlyUnreadable(e)
+}
+
+func matchesAny(filters []string, name string) bool {
+	return slices.ContainsFunc(filters, func(f string) bool { return definition.Matches(f, name) })
 }
 
 // count counts a row, and reports whether it is one to list.

@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -99,7 +98,7 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 			continue
 		}
 		d := h.State.Definition
-		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return topic.Intersects(f, q.Filter) }) {
+		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return definition.Intersects(f, q.Filter) }) {
 			continue
 		}
 		parts = append(parts, leaderPart{h.Leader, Part{History: d.Name, Topics: d.Filters, Excluded: slices.Concat(kept, q.Exclude)}})
