@@ -52,7 +52,7 @@ func TestConsoleOfATenant(t *testing.T) {
 	}
 	for _, page := range [][2]string{
 		{"readings", "21.5"}, {"devices", "press-1"}, {"subscriptions", "orders/press"}, {"clients", "press-1"}, {"retained", "hall/oven"}, {"devices/press-1", "orders/press"},
-		{"topics?topic=hall%2Foven", "from history"}, {"histories", "no limit"}, {"retained/hall%2Foven", "press-1"},
+		{"topics", "What is published to your topics"}, {"topics?topic=hall%2Foven", "from history"}, {"histories", "no limit"}, {"retained/hall%2Foven", "press-1"},
 		{"explain?client=press-1&topic=hall%2Foven", `"press-1" has no subscription that matches "hall/oven"`}, {"cluster", "No such page"},
 	} {
 		p.visit("#/" + page[0])

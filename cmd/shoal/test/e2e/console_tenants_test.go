@@ -36,8 +36,11 @@ func TestConsoleManagesTenants(t *testing.T) {
 	p.shows("tbody", "200")
 	p.click("Edit…")
 	p.fill("Retained messages", "777")
+	n.shoal("tenant", "set", "acme", "--max-sessions=555", "--description=Anvils") // a colleague, while the form is open
 	p.click("Save")
 	p.shows("tbody", "777")
+	p.shows("tbody", "555")
+	p.shows(".facts", "Anvils")
 	p.shows("tbody", "200")
 	p.look("tenant")
 	p.click("Disable…")

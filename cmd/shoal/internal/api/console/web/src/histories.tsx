@@ -32,7 +32,8 @@ const reach = (n?: number): string => (n ? seconds(n) : "–");
 const dateOf = (time?: string): string => (time ? date(time) : "–");
 
 export const Filters = ({ topics }: { topics: string[] }): VNode => (
-  <>{topics.map((f, i) => <>{i > 0 && ", "}<a class="id" href={href("topics", undefined, /[+#]/.test(f) ? { filter: f } : { topic: f })}>{shown(f)}</a></>)}</>
+  <>{topics.map((f, i) => <>{i > 0 && ", "}{f.startsWith("$+") ? <span class="id" title="$+ stands for any first level that begins with $">{shown(f)}</span>
+    : <a class="id" href={href("topics", undefined, /[+#]/.test(f) ? { filter: f } : { topic: f })}>{shown(f)}</a>}</>)}</>
 );
 
 const listedFilters = 3;

@@ -22,6 +22,7 @@ export function useHistories(): Poll<HistoryPage> {
 function matches(filter: string, topic: string): boolean {
   if (topic.startsWith("$") && /^[+#]/.test(filter)) return false;
   const [wanted, levels] = [filter.split("/"), topic.split("/")];
+  if (wanted[0] === "$+" && topic.startsWith("$")) wanted[0] = "+"; // how a tenant is told that all its topics with $ are kept
   const isOpen = wanted.at(-1) === "#";
   if (isOpen) wanted.pop();
   return (isOpen ? levels.length >= wanted.length : levels.length === wanted.length) && wanted.every((w, i) => w === "+" || w === levels[i]);

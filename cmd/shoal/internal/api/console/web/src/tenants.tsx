@@ -98,10 +98,14 @@ const TenantFields = ({ tenant }: { tenant?: Tenant }): VNode => (
   </>
 );
 
-// An empty field becomes 0, which is no limit.
-const tenantFields = (v: Values): object => (
-  { description: v.text("description").trim(), limits: Object.fromEntries(limits.map(({ key }) => [key, Number(v.text(key))])) }
-);
+// tenantFields returns only what was edited, so that it undoes no change of somebody else. An empty field becomes 0, which is no limit.
+function tenantFields(v: Values, shownTenant?: Tenant): object {
+  const edited = limits.filter(({ key }) => Number(v.text(key)) !== (shownTenant?.limits[key] ?? 0));
+  return {
+    description: v.text("description") === (shownTenant?.description ?? "") ? undefined : v.text("description").trim(),
+    limits: Object.fromEntries(edited.map(({ key }) => [key, Number(v.text(key))])),
+  };
+}
 
 async function addTenant(v: Values): Promise<undefined> {
   await post("tenants", { name: v.text("name").trim(), mountpoint: v.optional("mountpoint"), force: v.text("force") !== "", ...tenantFields(v) });
@@ -177,7 +181,7 @@ function Dialog({ question, tenant, close }: { question: Question; tenant: Tenan
   const toggle = tenant.disabled ? "Enable" : "Disable";
   switch (question) {
     case "edit":
-      return <FormDialog title="Edit this tenant" action="Save" submit={(v) => change(tenantFields(v))} close={close}><FromFile of={tenant} /><TenantFields tenant={tenant} /></FormDialog>;
+      return <FormDialog title="Edit this tenant" action="Save" submit={(v) => change(tenantFields(v, tenant))} close={close}><FromFile of={tenant} /><TenantFields tenant={tenant} /></FormDialog>;
     case "switch":
       return (
         <Confirm title={`${toggle} this tenant?`} action={toggle} close={close} run={() => change({ disabled: !tenant.disabled })}>

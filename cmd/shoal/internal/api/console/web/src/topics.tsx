@@ -13,7 +13,7 @@ import { usePreviews } from "./previews.ts";
 import { Publish } from "./publish.tsx";
 import { Gaps, HistoryProblems } from "./reading_notes.tsx";
 import { useReadings } from "./reading_poll.ts";
-import { may } from "./role.ts";
+import { may, ownTenant } from "./role.ts";
 import { Silent, Topic } from "./topic.tsx";
 
 const firstRows = 100;
@@ -52,7 +52,7 @@ export function Topics({ route, health }: { route: Route; health: Health }): VNo
   const [publishTo, setPublishTo] = useState<string>();
   const list = top.data;
   return (
-    <Page title="Topics" intro="What is published in the whole cluster. The nodes count while this page is open." actions={may("operate") && <button onClick={() => setPublishTo("")}>Publish…</button>}>
+    <Page title="Topics" intro={`What is published ${ownTenant() ? "to your topics" : "in the whole cluster"}. The nodes count while this page is open.`} actions={may("operate") && <button onClick={() => setPublishTo("")}>Publish…</button>}>
       <div class={`explorer ${topic ? "chosen" : ""}`}>
         <section class="browser" aria-label="Topic tree">
           <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
