@@ -241,6 +241,7 @@ func (p *planner) defineUser(d *types.UserDefinition, nowMs int64) {
 	given.Certificate, given.ManagedBy = nextPin("", given.Certificate), p.Name()
 	want := definedUser(present, given)
 	p.noteKept(name, old, given, want)
+	p.Note(types.KindUser, name, leavingNote(old, want))
 	c := p.Compare(types.KindUser, name, userThing(old), userThing(want))
 	if c == nil {
 		return

@@ -47,6 +47,7 @@ func (s *Service) Import(ctx context.Context, in types.Import) (types.Imported, 
 	var part []imported
 	var cost hashCost
 	var keptPins, enabled []string
+	leaving := map[string][]string{} // the names for each leavingNote
 	doubts := s.newMistakes(before)
 	size, done := 0, 0
 	for i := range in.Users {
@@ -69,6 +70,9 @@ func (s *Service) Import(ctx context.Context, in types.Import) (types.Imported, 
 			if old.GetDisabled() && !after.Disabled && in.Updates() {
 				enabled = append(enabled, r.Name)
 			}
+			if note := leavingNote(old, after); note != "" && in.Updates() {
+				leaving[note] = append(leaving[note], r.Name)
+			}
 			cost.add(u)
 			doubts.check(r.Name, after)
 			if r.Role != "" && r.Password == "" && old.GetRole() == "" {
@@ -83,7 +87,19 @@ func (s *Service) Import(ctx context.Context, in types.Import) (types.Imported, 
 			part, size, done = nil, 0, i+1
 		}
 	}
-	return types.Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins), enabledNote(enabled))}, nil
+	return types.Imported{Results: results, Note: JoinNotes(s.note(before, slices.Collect(maps.Keys(seen))...), s.coldStartNote(cost), doubts.note(), keptPinsNote(keptPins), enabledNote(enabled), leavingNotes(leaving))}, nil
+}
+
+func leavingNotes(names map[string][]string) string {
+	var notes []string
+	for _, note := range slices.Sorted(maps.Keys(names)) {
+		subject := "user "
+		if len(names[note]) > 1 {
+			subject = "each of the users "
+		}
+		notes = append(notes, subject+quotedNames(names[note])+" "+note)
+	}
+	return JoinNotes(notes...)
 }
 
 func enabledNote(names []string) string {

@@ -49,6 +49,9 @@ func applyRecord(r *types.UserRecord, old, given *shoalpb.User) *shoalpb.User {
 				copyTo(u, given)
 			}
 		}
+		if leavesTenant(old, u) {
+			u.Role = given.Role
+		}
 	}
 	if joined := slices.DeleteFunc(distinct(r.AddGroups), func(g string) bool { return slices.Contains(u.Groups, g) }); len(joined) > 0 {
 		u = proto.CloneOf(u)

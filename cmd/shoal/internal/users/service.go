@@ -183,8 +183,10 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 		return types.UserResult{}, invalid(err)
 	}
 	var changed *shoalpb.User
+	var leaving string
 	before := s.Logins.Cluster.Users()
 	r, err := s.edit(ctx, c.Name, func(u *shoalpb.User) error {
+		old := proto.CloneOf(u)
 		changed, u.Certificate = u, nextPin(u.Certificate, pin)
 		// An operator who repeats a lock makes it their own, so that no apply lifts it.
 		u.PinnedByApply, u.DisabledByApply = u.PinnedByApply && pin == "", u.DisabledByApply && c.Disabled == nil
@@ -198,7 +200,10 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 			u.Role = *c.Role
 		}
 		if c.Tenant != nil {
-			u.Tenant = *c.Tenant
+			if u.Tenant = *c.Tenant; leavesTenant(old, u) && c.Role == nil {
+				u.Role = ""
+			}
+			leaving = leavingNote(old, u)
 		}
 		if c.ClientID != nil {
 			u.ClientId = *c.ClientID
@@ -211,6 +216,9 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 		}
 		return nil
 	})
+	if err == nil && leaving != "" {
+		r.Note = JoinNotes(r.Note, fmt.Sprintf("user %q %s", c.Name, leaving))
+	}
 	if err == nil && (c.Groups != nil || c.ClientID != nil) {
 		r.Note = JoinNotes(r.Note, s.mistakesNote(before, c.Name, changed))
 	}

@@ -36,6 +36,24 @@ func checkJoin(all *directory.Users, old, u *shoalpb.User) error {
 	return nil
 }
 
+// leavesTenant reports whether a tenant's user becomes the operator's. old is nil for a new user.
+func leavesTenant(old, u *shoalpb.User) bool { return old.GetTenant() != "" && u.Tenant == "" }
+
+// leavingNote says what a user gains who becomes the operator's. It is empty for other changes.
+func leavingNote(old, u *shoalpb.User) string {
+	if !leavesTenant(old, u) {
+		return ""
+	}
+	note := fmt.Sprintf("leaves tenant %q and becomes the operator's, so it can reach the topics of all tenants, as far as the rules allow", old.Tenant)
+	switch {
+	case u.Role != "":
+		note += fmt.Sprintf(". Its role %s shows all tenants in the console and the API", u.Role)
+	case old.Role != "":
+		note += fmt.Sprintf(". It loses its role %s, which would show all tenants", old.Role)
+	}
+	return note
+}
+
 // checkPlannedTenant is checkJoin for the state after an apply.
 func (p *planner) checkPlannedTenant(u *shoalpb.User) error {
 	switch {

@@ -110,6 +110,32 @@ func TestUserOfTenant(t *testing.T) {
 	})
 }
 
+// TestUserLeavesItsRoleInItsTenant: as the operator's user, it would read all tenants.
+func TestUserLeavesItsRoleInItsTenant(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		dir := t.TempDir()
+		n := startUsersNode(t, dir, "")
+		n.says("tenant add acme")
+		n.says("tenant add beta")
+		n.says("user add ann")
+		servertest.WriteFiles(t, dir, map[string]string{"plain.csv": "user,tenant\nann,\n", "role.csv": "user,tenant,api_role\nann,,read\n"})
+		update := "user import --replace --secrets " + filepath.Join(dir, "secrets.csv") + " " + dir + "/"
+		for _, x := range [][3]string{
+			{"user set ann --tenant=", "loses its role", ""},
+			{"user set ann --tenant= --role view", "shows all tenants", "view"},
+			{"user set ann --tenant beta", "!all tenants", "read"},
+			{update + "plain.csv", "loses its role", ""},
+			{update + "role.csv", "shows all tenants", "read"},
+		} {
+			n.says("user set ann --tenant acme --role read")
+			n.says(x[0], x[1])
+			if role := n.d.Node().Users().Find("ann").Decode().Role; role != x[2] {
+				t.Errorf("after %s, the role is %q; want %q", x[0], role, x[2])
+			}
+		}
+	})
+}
+
 // TestRemovedTenantLeavesNothing has more users and sessions than a page.
 func TestRemovedTenantLeavesNothing(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
@@ -210,6 +236,17 @@ func TestLaterTenantReadsNoEarlierHistory(t *testing.T) {
 	})
 }
 
+func TestHistoryKeepsAllReservedTopicsOfTenant(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		n := startUsersNode(t, t.TempDir(), "")
+		n.says("history add shadows --topic $tenant/#")
+		n.says("tenant add acme")
+		n.addToTenant("plc", "acme")(packet.CodeSuccess, "a").Publish("$aws/things/1", `{"temp": 21.5}`, packet.QoS1)
+		n.says("readings --tenant acme $aws/#", "$aws/things/1", "21.5")
+		n.says("readings --tenant acme ovens/#", "no history keeps")
+	})
+}
+
 // TestRemovalOfTenantGrantsNoRight: the password file has ann too, and would admit her as a client of the operator.
 func TestRemovalOfTenantGrantsNoRight(t *testing.T) {
 	for _, removal := range []string{"user remove ann", "tenant remove acme --force"} {
@@ -265,7 +302,7 @@ func TestApplyTenants(t *testing.T) {
 		if got := exportOf(n.d); got != defined+"users:\n  - name: plc\n    tenant: acme\n" {
 			t.Errorf("the export is\n%s", got)
 		}
-		expectLines(t, c.apply(n.d, 3, defined+"users: [{table: fleet.csv}]", "--dry-run"), "change user plc: tenant acme -> (none)")
+		expectLines(t, c.apply(n.d, 3, defined+"users: [{table: fleet.csv}]", "--dry-run"), "change user plc: tenant acme -> (none)", "can reach the topics of all tenants")
 		expectLines(t, c.apply(n.d, 2, "tenants: [{name: acme}]"), "cannot change")
 		expectLines(t, c.apply(n.d, 2, table, "--prune"), `--prune would remove "acme"`)
 

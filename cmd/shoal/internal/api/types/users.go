@@ -111,7 +111,8 @@ type UserChange struct {
 	Disabled *bool   `json:"disabled,omitempty"`
 	// Role is view, read, operate or admin, or empty for none.
 	Role *string `json:"role,omitempty"`
-	// Tenant is empty for the operator. A change of it ends the user's connections and logins.
+	// Tenant is empty for the operator. A change of it ends the user's connections and logins. A user that becomes the operator's loses
+	// its role, unless the request gives one.
 	Tenant *string `json:"tenant,omitempty"`
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. An empty text
 	// changes nothing.

@@ -142,6 +142,7 @@ func userSetCommand() *cobra.Command {
 		Use: "set USER", Short: "Change a user's groups, role, expiry, certificate or other properties", Args: cobra.ExactArgs(1),
 		Long: `Change a user's groups, role, tenant, expiry, certificate, Client Identifier or description.
 What no flag names stays as it is. An empty value clears a property, as in --role "".
+A user that leaves its tenant with --tenant "" loses its role, unless --role gives one.
 
 --certificate keeps a stolen device out, while its replacement has the same name. It
 refuses the user's other certificates and ends their connections. The user's secret still
