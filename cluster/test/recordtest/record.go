@@ -57,6 +57,7 @@ func Record(t testing.TB, release Release, job Job) {
 	if err := os.Remove(filepath.Join(source, here, "flip.go")); err != nil { // it needs today's package stream
 		t.Fatal(err)
 	}
+	importShard(t, source, filepath.Join(source, here, "testdata", "main.go"))
 	var input bytes.Buffer
 	if err := gob.NewEncoder(&input).Encode(job); err != nil {
 		t.Fatal(err)
@@ -76,6 +77,22 @@ func Record(t testing.TB, release Release, job Job) {
 		}
 	}
 	r.Write(t)
+}
+
+// importShard lets the program import the package shard from where a release has it. Up to 0.8.0 that is cluster/shard.
+func importShard(t testing.TB, source, program string) {
+	t.Helper()
+	const former, present = "cluster/shard", "cluster/internal/state/shard"
+	if _, err := os.Stat(filepath.Join(source, former)); err != nil {
+		return
+	}
+	text, err := os.ReadFile(program)
+	if err == nil {
+		err = os.WriteFile(program, bytes.ReplaceAll(text, []byte(present), []byte(former)), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 }
 
 func run(t testing.TB, dir string, input []byte, name string, args ...string) []byte {
