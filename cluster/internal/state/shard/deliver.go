@@ -154,7 +154,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		return false
 	}
 	qos, retain, size := messageInfo(*b, message)
-	isLastResort := m.rules.BarsMembers && !p.Only && sharemove.IsLastResort(p)
+	isLastResort := !p.Only && sharemove.IsLastResort(p)
 	if isLastResort {
 		p = proto.CloneOf(p)
 		p.Passed = nil

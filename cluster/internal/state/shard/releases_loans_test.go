@@ -42,6 +42,12 @@ var loanScenes = []scene{
 			x.do(retainCommand("t", strings.Repeat("x", size), 0))
 		}
 	}},
+	{"users whose identifiers look like a tenant's", func(x stage) {
+		x.propose(Limits{Sessions: 10}.Proposal())
+		for i := range uint64(10) {
+			x.do(&shoalpb.Command{Open: &shoalpb.Open{Client: fmt.Sprint("$tenant/a/", i), ExpiryS: 3600, Window: 1, Payer: 10 + i}})
+		}
+	}},
 	{"expired messages make room", func(x stage) {
 		limits := &shoalpb.QueueLimits{Messages: 4, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
 		brief := &shoalpb.Message{Topic: "t", Qos: 1, ExpiryMs: new(uint64(1000))}

@@ -15,11 +15,7 @@ import (
 
 // updateBarred must follow each change of s.
 func (m *machine) updateBarred(s *session) {
-	var rules []*shoalpb.ReceiveRule
-	if m.rules.BarsMembers {
-		rules = s.queue.PresentRules()
-	}
-	t := &m.filters
+	t, rules := &m.filters, s.queue.PresentRules() // no queue has any before format 19
 	if _, was := t.barred[s]; !was && len(rules) == 0 {
 		return
 	}

@@ -102,7 +102,6 @@ type Rules struct {
 	SafeMoves            bool // entries move only to members with QoS 1 or 2 that have room, so an UNSUBSCRIBE moves none
 	CountsSentInDoubt    bool // a QoS 2 entry in doubt that was sent counts as lost
 	MovesDropNothing     bool // a moved message is queued whatever the shared limits say, and keeps its policy and its user
-	BarsMembers          bool // a member that may read none of its Shared Subscription comes last
 
 	// Connectors.
 
@@ -217,7 +216,6 @@ func RulesOf(format uint32) Rules {
 		BorrowedRoomStays:    format >= logformat.FormatShortages,
 		RetainedValuesStay:   format >= logformat.FormatShortages,
 		ReplacesAboveLimit:   format >= logformat.FormatShortages,
-		BarsMembers:          format >= logformat.FormatShortages,
 		Tenants:              format >= logformat.FormatShortages,
 		RefusesWholeMessages: format >= logformat.FormatShortages,
 	}
