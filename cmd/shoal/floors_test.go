@@ -61,7 +61,7 @@ var floors = []floor{
 	{prefix: "broker/event", ours: []string{"broker/topic", "proto"}, not: append([]string{"net/http", "log"}, replicated...)},
 	// access has the contracts between broker and those who decide for it.
 	{prefix: "broker/access", ours: []string{"broker/packet", "broker/topic", "proto"}, not: []string{"net/http", "log", "sync"}},
-	{prefix: "broker/admission", ours: []string{"broker/access", "broker/tokenbucket", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...)},
+	{prefix: "broker/admission", ours: []string{"broker/access", "broker/tokenbucket", "broker/packet", "proto"}, not: append([]string{"net/http"}, replicated...), tests: []string{"broker/topic"}},
 	{prefix: "broker/auth", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/acl", ours: []string{"broker/access", "broker/internal/textfile", "broker/packet", "broker/topic"}, not: replicated, tests: []string{"broker"}},
 	{prefix: "broker/listener", ours: []string{"broker/access", "broker/internal/textfile", "broker/filewatch"}, not: replicated, tests: []string{"broker"}},
