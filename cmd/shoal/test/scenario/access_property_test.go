@@ -107,7 +107,7 @@ func (w *accessWorld) start() {
 	w.k.add(w.node, "eve")
 }
 
-// change makes a random change. The cluster refuses some, because a user exists or does not.
+// change makes a random change. The cluster refuses some, because a user exists or does not, or a rule would have no effect.
 func (w *accessWorld) change() {
 	name := w.name()
 	addRule := `POST rules/add {` + w.pick("", `"group": "g", `, `"user": "`+name+`", `) + `"rule": ` + w.rule() + `}`
@@ -117,7 +117,8 @@ func (w *accessWorld) change() {
 		fmt.Sprintf(`POST users {"name": %q, "hash": %q}`, name, w.k.hash),
 		w.pick(`DELETE users?name=`+name+` `, `POST user/secret/remove {"id": 1, "name": "`+name+`"}`, `POST bans {"`+w.pick("user", "client")+`": "`+name+`"}`))
 	parts := strings.SplitN(request, " ", 3)
-	if resp, text := w.node.api.send(parts[0], "/api/v1/"+parts[1], parts[2]); !slices.Contains([]int{200, 404, 409}, resp.StatusCode) {
+	resp, text := w.node.api.send(parts[0], "/api/v1/"+parts[1], parts[2])
+	if !slices.Contains([]int{200, 404, 409}, resp.StatusCode) && !strings.Contains(string(text), "would deny nothing") {
 		w.k.t.Fatalf("%s: %s", request, text)
 	}
 	w.history += request + "\n"
