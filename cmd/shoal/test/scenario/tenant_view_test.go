@@ -109,6 +109,8 @@ func startNeighbours(t *testing.T) *neighbours {
 		retainJSON(service, topic, payload)
 	}
 	time.Sleep(10 * time.Second)
+	// A row's description needs the login at another node, which this one fetches for a list, and otherwise only every 30 s.
+	n.operator.ask(200, "GET", "/api/v1/devices", "", nil)
 	n.acme = n.operator.logIn(200, "wall", n.secret, true)
 	return n
 }
