@@ -424,6 +424,26 @@ func (m *HistoryState) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Kept {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Interruptions {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryPeriod) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryPeriod"
+	}
 	return ""
 }
 
@@ -666,6 +686,11 @@ func (m *HistoryInfo) findUnknown() string {
 	}
 	if m.Outlook != nil {
 		if name := m.Outlook.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Unreadable {
+		if name := x.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -66,6 +66,8 @@ func (m *TopicKeys) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) 
 
 func (m *HistoryState) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryPeriod) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *HistoryGap) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -79,7 +79,7 @@ func (x HistoryCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use HistoryCommand_Action.Descriptor instead.
 func (HistoryCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{5, 0}
+	return file_history_proto_rawDescGZIP(), []int{6, 0}
 }
 
 // HistoryDefinition is what an operator says about a history.
@@ -350,7 +350,11 @@ type HistoryState struct {
 	// disk_full_us is the wall time at which removed_for_disk grew last.
 	DiskFullUs uint64 `protobuf:"fixed64,13,opt,name=disk_full_us,json=diskFullUs,proto3" json:"disk_full_us,omitempty"`
 	// gaps, of format 15, are the latest jumps that resume_at has caused, ascending.
-	Gaps          []*HistoryGap `protobuf:"bytes,30,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	Gaps []*HistoryGap `protobuf:"bytes,30,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// kept, of format 19, says when it has had each Topic Filter. It is empty until the definition is set in that format.
+	Kept []*HistoryPeriod `protobuf:"bytes,31,rep,name=kept,proto3" json:"kept,omitempty"`
+	// interruptions, of format 19, are the times whose records a restore or a recovery may have lost, the oldest first.
+	Interruptions []*HistoryPeriod `protobuf:"bytes,32,rep,name=interruptions,proto3" json:"interruptions,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -483,6 +487,82 @@ func (x *HistoryState) GetGaps() []*HistoryGap {
 	return nil
 }
 
+func (x *HistoryState) GetKept() []*HistoryPeriod {
+	if x != nil {
+		return x.Kept
+	}
+	return nil
+}
+
+func (x *HistoryState) GetInterruptions() []*HistoryPeriod {
+	if x != nil {
+		return x.Interruptions
+	}
+	return nil
+}
+
+// HistoryPeriod is the wall time since_us <= t < until_us. until_us is 0 if it has not ended.
+type HistoryPeriod struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	SinceUs uint64                 `protobuf:"fixed64,1,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`
+	UntilUs uint64                 `protobuf:"fixed64,2,opt,name=until_us,json=untilUs,proto3" json:"until_us,omitempty"`
+	// filter is set in HistoryState.kept. There, since_us is 0 for a filter from before format 19.
+	Filter        string `protobuf:"bytes,3,opt,name=filter,proto3" json:"filter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryPeriod) Reset() {
+	*x = HistoryPeriod{}
+	mi := &file_history_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryPeriod) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryPeriod) ProtoMessage() {}
+
+func (x *HistoryPeriod) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryPeriod.ProtoReflect.Descriptor instead.
+func (*HistoryPeriod) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *HistoryPeriod) GetSinceUs() uint64 {
+	if x != nil {
+		return x.SinceUs
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetUntilUs() uint64 {
+	if x != nil {
+		return x.UntilUs
+	}
+	return 0
+}
+
+func (x *HistoryPeriod) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
 // HistoryGap says that no record has had an offset from <= n < to.
 type HistoryGap struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -494,7 +574,7 @@ type HistoryGap struct {
 
 func (x *HistoryGap) Reset() {
 	*x = HistoryGap{}
-	mi := &file_history_proto_msgTypes[4]
+	mi := &file_history_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +586,7 @@ func (x *HistoryGap) String() string {
 func (*HistoryGap) ProtoMessage() {}
 
 func (x *HistoryGap) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[4]
+	mi := &file_history_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +599,7 @@ func (x *HistoryGap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryGap.ProtoReflect.Descriptor instead.
 func (*HistoryGap) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{4}
+	return file_history_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HistoryGap) GetFrom() uint64 {
@@ -549,7 +629,7 @@ type HistoryCommand struct {
 
 func (x *HistoryCommand) Reset() {
 	*x = HistoryCommand{}
-	mi := &file_history_proto_msgTypes[5]
+	mi := &file_history_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -561,7 +641,7 @@ func (x *HistoryCommand) String() string {
 func (*HistoryCommand) ProtoMessage() {}
 
 func (x *HistoryCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[5]
+	mi := &file_history_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -574,7 +654,7 @@ func (x *HistoryCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryCommand.ProtoReflect.Descriptor instead.
 func (*HistoryCommand) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{5}
+	return file_history_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HistoryCommand) GetAction() HistoryCommand_Action {
@@ -608,7 +688,7 @@ type HistoryBudget struct {
 
 func (x *HistoryBudget) Reset() {
 	*x = HistoryBudget{}
-	mi := &file_history_proto_msgTypes[6]
+	mi := &file_history_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -620,7 +700,7 @@ func (x *HistoryBudget) String() string {
 func (*HistoryBudget) ProtoMessage() {}
 
 func (x *HistoryBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[6]
+	mi := &file_history_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -633,7 +713,7 @@ func (x *HistoryBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryBudget.ProtoReflect.Descriptor instead.
 func (*HistoryBudget) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{6}
+	return file_history_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *HistoryBudget) GetBytes() uint64 {
@@ -653,7 +733,7 @@ type HistoryPins struct {
 
 func (x *HistoryPins) Reset() {
 	*x = HistoryPins{}
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -665,7 +745,7 @@ func (x *HistoryPins) String() string {
 func (*HistoryPins) ProtoMessage() {}
 
 func (x *HistoryPins) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[7]
+	mi := &file_history_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -678,7 +758,7 @@ func (x *HistoryPins) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPins.ProtoReflect.Descriptor instead.
 func (*HistoryPins) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{7}
+	return file_history_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HistoryPins) GetPins() []*HistoryPin {
@@ -710,7 +790,7 @@ type HistoryPin struct {
 
 func (x *HistoryPin) Reset() {
 	*x = HistoryPin{}
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -722,7 +802,7 @@ func (x *HistoryPin) String() string {
 func (*HistoryPin) ProtoMessage() {}
 
 func (x *HistoryPin) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[8]
+	mi := &file_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -735,7 +815,7 @@ func (x *HistoryPin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPin.ProtoReflect.Descriptor instead.
 func (*HistoryPin) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{8}
+	return file_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *HistoryPin) GetName() string {
@@ -820,7 +900,7 @@ type HistoryPage struct {
 
 func (x *HistoryPage) Reset() {
 	*x = HistoryPage{}
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +912,7 @@ func (x *HistoryPage) String() string {
 func (*HistoryPage) ProtoMessage() {}
 
 func (x *HistoryPage) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[9]
+	mi := &file_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +925,7 @@ func (x *HistoryPage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryPage.ProtoReflect.Descriptor instead.
 func (*HistoryPage) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{9}
+	return file_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HistoryPage) GetClient() string {
@@ -910,7 +990,7 @@ type AbandonedReader struct {
 
 func (x *AbandonedReader) Reset() {
 	*x = AbandonedReader{}
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -922,7 +1002,7 @@ func (x *AbandonedReader) String() string {
 func (*AbandonedReader) ProtoMessage() {}
 
 func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[10]
+	mi := &file_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -935,7 +1015,7 @@ func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedReader.ProtoReflect.Descriptor instead.
 func (*AbandonedReader) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{10}
+	return file_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *AbandonedReader) GetClient() string {
@@ -979,7 +1059,7 @@ type HistoryMark struct {
 
 func (x *HistoryMark) Reset() {
 	*x = HistoryMark{}
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -991,7 +1071,7 @@ func (x *HistoryMark) String() string {
 func (*HistoryMark) ProtoMessage() {}
 
 func (x *HistoryMark) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1004,7 +1084,7 @@ func (x *HistoryMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryMark.ProtoReflect.Descriptor instead.
 func (*HistoryMark) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{11}
+	return file_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HistoryMark) GetId() uint64 {
@@ -1050,7 +1130,7 @@ type ConnectorOverlap struct {
 
 func (x *ConnectorOverlap) Reset() {
 	*x = ConnectorOverlap{}
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1062,7 +1142,7 @@ func (x *ConnectorOverlap) String() string {
 func (*ConnectorOverlap) ProtoMessage() {}
 
 func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1075,7 +1155,7 @@ func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorOverlap.ProtoReflect.Descriptor instead.
 func (*ConnectorOverlap) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{12}
+	return file_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConnectorOverlap) GetBegin() *HistoryMark {
@@ -1112,7 +1192,7 @@ type LoadHistory struct {
 
 func (x *LoadHistory) Reset() {
 	*x = LoadHistory{}
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1204,7 @@ func (x *LoadHistory) String() string {
 func (*LoadHistory) ProtoMessage() {}
 
 func (x *LoadHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1217,7 @@ func (x *LoadHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadHistory.ProtoReflect.Descriptor instead.
 func (*LoadHistory) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{13}
+	return file_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *LoadHistory) GetState() *HistoryState {
@@ -1183,7 +1263,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1275,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1288,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{14}
+	return file_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HistoryRequest) GetGroup() uint32 {
@@ -1318,7 +1398,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1410,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1423,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{15}
+	return file_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HistoryReply) GetNotLeader() bool {
@@ -1435,7 +1515,7 @@ type HistoryUnread struct {
 
 func (x *HistoryUnread) Reset() {
 	*x = HistoryUnread{}
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1447,7 +1527,7 @@ func (x *HistoryUnread) String() string {
 func (*HistoryUnread) ProtoMessage() {}
 
 func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1460,7 +1540,7 @@ func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryUnread.ProtoReflect.Descriptor instead.
 func (*HistoryUnread) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{16}
+	return file_history_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryUnread) GetMessages() uint64 {
@@ -1551,7 +1631,7 @@ type HistoryReaders struct {
 
 func (x *HistoryReaders) Reset() {
 	*x = HistoryReaders{}
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1563,7 +1643,7 @@ func (x *HistoryReaders) String() string {
 func (*HistoryReaders) ProtoMessage() {}
 
 func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1576,7 +1656,7 @@ func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReaders.ProtoReflect.Descriptor instead.
 func (*HistoryReaders) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{17}
+	return file_history_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HistoryReaders) GetCursors() []*HistoryCursor {
@@ -1605,14 +1685,16 @@ type HistoryInfo struct {
 	Group   uint32 `protobuf:"varint,10,opt,name=group,proto3" json:"group,omitempty"`
 	Leader  string `protobuf:"bytes,11,opt,name=leader,proto3" json:"leader,omitempty"`
 	// outlook is missing if the leader runs release 0.4.0.
-	Outlook       *HistoryOutlook `protobuf:"bytes,20,opt,name=outlook,proto3" json:"outlook,omitempty"`
+	Outlook *HistoryOutlook `protobuf:"bytes,20,opt,name=outlook,proto3" json:"outlook,omitempty"`
+	// unreadable has the times of the missing messages, unless the leader runs a release before 0.9.0.
+	Unreadable    []*HistoryPeriod `protobuf:"bytes,21,rep,name=unreadable,proto3" json:"unreadable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HistoryInfo) Reset() {
 	*x = HistoryInfo{}
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1624,7 +1706,7 @@ func (x *HistoryInfo) String() string {
 func (*HistoryInfo) ProtoMessage() {}
 
 func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1637,7 +1719,7 @@ func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryInfo.ProtoReflect.Descriptor instead.
 func (*HistoryInfo) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{18}
+	return file_history_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HistoryInfo) GetState() *HistoryState {
@@ -1724,6 +1806,13 @@ func (x *HistoryInfo) GetOutlook() *HistoryOutlook {
 	return nil
 }
 
+func (x *HistoryInfo) GetUnreadable() []*HistoryPeriod {
+	if x != nil {
+		return x.Unreadable
+	}
+	return nil
+}
+
 // HistoryOutlook says what fills a history, and how much it can hold. It is not replicated. Sizes
 // are of records before compression.
 type HistoryOutlook struct {
@@ -1745,7 +1834,7 @@ type HistoryOutlook struct {
 
 func (x *HistoryOutlook) Reset() {
 	*x = HistoryOutlook{}
-	mi := &file_history_proto_msgTypes[19]
+	mi := &file_history_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1846,7 @@ func (x *HistoryOutlook) String() string {
 func (*HistoryOutlook) ProtoMessage() {}
 
 func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[19]
+	mi := &file_history_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1859,7 @@ func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOutlook.ProtoReflect.Descriptor instead.
 func (*HistoryOutlook) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{19}
+	return file_history_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HistoryOutlook) GetBytesPerHour() uint64 {
@@ -1827,7 +1916,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_history_proto_msgTypes[20]
+	mi := &file_history_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1839,7 +1928,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[20]
+	mi := &file_history_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1852,7 +1941,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{20}
+	return file_history_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HistorySource) GetName() []byte {
@@ -1897,7 +1986,7 @@ const file_history_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x03(\tR\x04time\x12\x1f\n" +
 	"\vtime_format\x18\x04 \x01(\tR\n" +
 	"timeFormat\x12\x1b\n" +
-	"\ttime_zone\x18\x05 \x01(\tR\btimeZone\"\x92\x04\n" +
+	"\ttime_zone\x18\x05 \x01(\tR\btimeZone\"\xfe\x04\n" +
 	"\fHistoryState\x12;\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1b.shoal.v1.HistoryDefinitionR\n" +
@@ -1918,7 +2007,13 @@ const file_history_proto_rawDesc = "" +
 	"\x0fremoved_wall_us\x18\f \x01(\x06R\rremovedWallUs\x12 \n" +
 	"\fdisk_full_us\x18\r \x01(\x06R\n" +
 	"diskFullUs\x12(\n" +
-	"\x04gaps\x18\x1e \x03(\v2\x14.shoal.v1.HistoryGapR\x04gaps\"0\n" +
+	"\x04gaps\x18\x1e \x03(\v2\x14.shoal.v1.HistoryGapR\x04gaps\x12+\n" +
+	"\x04kept\x18\x1f \x03(\v2\x17.shoal.v1.HistoryPeriodR\x04kept\x12=\n" +
+	"\rinterruptions\x18  \x03(\v2\x17.shoal.v1.HistoryPeriodR\rinterruptions\"]\n" +
+	"\rHistoryPeriod\x12\x19\n" +
+	"\bsince_us\x18\x01 \x01(\x06R\asinceUs\x12\x19\n" +
+	"\buntil_us\x18\x02 \x01(\x06R\auntilUs\x12\x16\n" +
+	"\x06filter\x18\x03 \x01(\tR\x06filter\"0\n" +
 	"\n" +
 	"HistoryGap\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\x04R\x04from\x12\x0e\n" +
@@ -2019,7 +2114,7 @@ const file_history_proto_rawDesc = "" +
 	" \x01(\bR\boutdated\x12\x16\n" +
 	"\x06client\x18\v \x01(\tR\x06client\"C\n" +
 	"\x0eHistoryReaders\x121\n" +
-	"\acursors\x18\x01 \x03(\v2\x17.shoal.v1.HistoryCursorR\acursors\"\xeb\x02\n" +
+	"\acursors\x18\x01 \x03(\v2\x17.shoal.v1.HistoryCursorR\acursors\"\xa4\x03\n" +
 	"\vHistoryInfo\x12,\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.shoal.v1.HistoryStateR\x05state\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x10\n" +
@@ -2034,7 +2129,10 @@ const file_history_proto_rawDesc = "" +
 	"\x05group\x18\n" +
 	" \x01(\rR\x05group\x12\x16\n" +
 	"\x06leader\x18\v \x01(\tR\x06leader\x122\n" +
-	"\aoutlook\x18\x14 \x01(\v2\x18.shoal.v1.HistoryOutlookR\aoutlook\"\xf6\x01\n" +
+	"\aoutlook\x18\x14 \x01(\v2\x18.shoal.v1.HistoryOutlookR\aoutlook\x127\n" +
+	"\n" +
+	"unreadable\x18\x15 \x03(\v2\x17.shoal.v1.HistoryPeriodR\n" +
+	"unreadable\"\xf6\x01\n" +
 	"\x0eHistoryOutlook\x12$\n" +
 	"\x0ebytes_per_hour\x18\x01 \x01(\x04R\fbytesPerHour\x12\x1b\n" +
 	"\tdisk_room\x18\x02 \x01(\x04R\bdiskRoom\x12\x1f\n" +
@@ -2061,67 +2159,71 @@ func file_history_proto_rawDescGZIP() []byte {
 }
 
 var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_history_proto_goTypes = []any{
 	(HistoryCommand_Action)(0), // 0: shoal.v1.HistoryCommand.Action
 	(*HistoryDefinition)(nil),  // 1: shoal.v1.HistoryDefinition
 	(*HistoryKeys)(nil),        // 2: shoal.v1.HistoryKeys
 	(*TopicKeys)(nil),          // 3: shoal.v1.TopicKeys
 	(*HistoryState)(nil),       // 4: shoal.v1.HistoryState
-	(*HistoryGap)(nil),         // 5: shoal.v1.HistoryGap
-	(*HistoryCommand)(nil),     // 6: shoal.v1.HistoryCommand
-	(*HistoryBudget)(nil),      // 7: shoal.v1.HistoryBudget
-	(*HistoryPins)(nil),        // 8: shoal.v1.HistoryPins
-	(*HistoryPin)(nil),         // 9: shoal.v1.HistoryPin
-	(*HistoryPage)(nil),        // 10: shoal.v1.HistoryPage
-	(*AbandonedReader)(nil),    // 11: shoal.v1.AbandonedReader
-	(*HistoryMark)(nil),        // 12: shoal.v1.HistoryMark
-	(*ConnectorOverlap)(nil),   // 13: shoal.v1.ConnectorOverlap
-	(*LoadHistory)(nil),        // 14: shoal.v1.LoadHistory
-	(*HistoryRequest)(nil),     // 15: shoal.v1.HistoryRequest
-	(*HistoryReply)(nil),       // 16: shoal.v1.HistoryReply
-	(*HistoryUnread)(nil),      // 17: shoal.v1.HistoryUnread
-	(*HistoryReaders)(nil),     // 18: shoal.v1.HistoryReaders
-	(*HistoryInfo)(nil),        // 19: shoal.v1.HistoryInfo
-	(*HistoryOutlook)(nil),     // 20: shoal.v1.HistoryOutlook
-	(*HistorySource)(nil),      // 21: shoal.v1.HistorySource
-	(*HistoryCursor)(nil),      // 22: shoal.v1.HistoryCursor
-	(*Message)(nil),            // 23: shoal.v1.Message
-	(*Subscription)(nil),       // 24: shoal.v1.Subscription
+	(*HistoryPeriod)(nil),      // 5: shoal.v1.HistoryPeriod
+	(*HistoryGap)(nil),         // 6: shoal.v1.HistoryGap
+	(*HistoryCommand)(nil),     // 7: shoal.v1.HistoryCommand
+	(*HistoryBudget)(nil),      // 8: shoal.v1.HistoryBudget
+	(*HistoryPins)(nil),        // 9: shoal.v1.HistoryPins
+	(*HistoryPin)(nil),         // 10: shoal.v1.HistoryPin
+	(*HistoryPage)(nil),        // 11: shoal.v1.HistoryPage
+	(*AbandonedReader)(nil),    // 12: shoal.v1.AbandonedReader
+	(*HistoryMark)(nil),        // 13: shoal.v1.HistoryMark
+	(*ConnectorOverlap)(nil),   // 14: shoal.v1.ConnectorOverlap
+	(*LoadHistory)(nil),        // 15: shoal.v1.LoadHistory
+	(*HistoryRequest)(nil),     // 16: shoal.v1.HistoryRequest
+	(*HistoryReply)(nil),       // 17: shoal.v1.HistoryReply
+	(*HistoryUnread)(nil),      // 18: shoal.v1.HistoryUnread
+	(*HistoryReaders)(nil),     // 19: shoal.v1.HistoryReaders
+	(*HistoryInfo)(nil),        // 20: shoal.v1.HistoryInfo
+	(*HistoryOutlook)(nil),     // 21: shoal.v1.HistoryOutlook
+	(*HistorySource)(nil),      // 22: shoal.v1.HistorySource
+	(*HistoryCursor)(nil),      // 23: shoal.v1.HistoryCursor
+	(*Message)(nil),            // 24: shoal.v1.Message
+	(*Subscription)(nil),       // 25: shoal.v1.Subscription
 }
 var file_history_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.HistoryDefinition.keys:type_name -> shoal.v1.HistoryKeys
 	3,  // 1: shoal.v1.HistoryKeys.for_topics:type_name -> shoal.v1.TopicKeys
 	1,  // 2: shoal.v1.HistoryState.definition:type_name -> shoal.v1.HistoryDefinition
 	1,  // 3: shoal.v1.HistoryState.declared:type_name -> shoal.v1.HistoryDefinition
-	5,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
-	0,  // 5: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
-	1,  // 6: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	1,  // 7: shoal.v1.HistoryCommand.expected:type_name -> shoal.v1.HistoryDefinition
-	9,  // 8: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
-	22, // 9: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	22, // 10: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	23, // 11: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
-	24, // 12: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
-	12, // 13: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
-	4,  // 14: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	22, // 15: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	22, // 16: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
-	19, // 17: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	23, // 18: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	22, // 19: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
-	17, // 20: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	9,  // 21: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
-	22, // 22: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
-	4,  // 23: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	20, // 24: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
-	21, // 25: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
-	21, // 26: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
-	27, // [27:27] is the sub-list for method output_type
-	27, // [27:27] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	6,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
+	5,  // 5: shoal.v1.HistoryState.kept:type_name -> shoal.v1.HistoryPeriod
+	5,  // 6: shoal.v1.HistoryState.interruptions:type_name -> shoal.v1.HistoryPeriod
+	0,  // 7: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
+	1,  // 8: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
+	1,  // 9: shoal.v1.HistoryCommand.expected:type_name -> shoal.v1.HistoryDefinition
+	10, // 10: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
+	23, // 11: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	23, // 12: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	24, // 13: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	25, // 14: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
+	13, // 15: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
+	4,  // 16: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
+	23, // 17: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	23, // 18: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	20, // 19: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
+	24, // 20: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	23, // 21: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	18, // 22: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
+	10, // 23: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
+	23, // 24: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	4,  // 25: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
+	21, // 26: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	5,  // 27: shoal.v1.HistoryInfo.unreadable:type_name -> shoal.v1.HistoryPeriod
+	22, // 28: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	22, // 29: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	30, // [30:30] is the sub-list for method output_type
+	30, // [30:30] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }
@@ -2136,7 +2238,7 @@ func file_history_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_history_proto_rawDesc), len(file_history_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

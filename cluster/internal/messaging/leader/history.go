@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	peerpb "github.com/shoalmq/shoal/proto/peer"
@@ -113,6 +114,13 @@ func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
 		for _, p := range g.Parts.Status().Bad {
 			if p.Lost && p.Spool == i.State.Spool && p.From >= i.First {
 				i.Missing += p.To - p.From
+				var step shard.HistoryStep
+				g.Read(func(m *Machine) {
+					step, _ = m.SeekHistory(&shoalpb.HistoryCursor{Name: i.State.Definition.Name, Id: i.State.Id, Offset: p.From})
+				})
+				if step.Part.From <= p.From && p.From < step.Part.To { // retention may just have removed it
+					i.Unreadable = append(i.Unreadable, &shoalpb.HistoryPeriod{SinceUs: step.Part.MinWallUs, UntilUs: step.Part.MaxWallUs + 1})
+				}
 			}
 		}
 	}

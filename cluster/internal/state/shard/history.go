@@ -69,7 +69,7 @@ func (m *machine) findHistory(name string) *history {
 // applyHistory applies a HistoryCommand. The answer is "stale" while a backup is loaded.
 func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 	h, adds := m.findHistory(c.Definition.Name), c.Action == shoalpb.HistoryCommand_ACTION_ADD
-	declares := c.Action == shoalpb.HistoryCommand_ACTION_DECLARE
+	declares, was := c.Action == shoalpb.HistoryCommand_ACTION_DECLARE, h.row().GetDefinition()
 	switch {
 	case m.sessions.loading != nil:
 		return refuse(shoalpb.Code_CODE_STALE)
@@ -91,7 +91,7 @@ func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 	case declares && proto.Equal(h.state.Declared, c.Definition):
 		return routeAnswer(h.session)
 	}
-	if m.defineHistory(h, c.Definition); declares {
+	if m.defineHistory(h, was, c.Definition); declares {
 		h.state.Declared = c.Definition
 	}
 	return routeAnswer(h.session)
@@ -114,10 +114,12 @@ func (m *machine) addHistory(s *session, state *shoalpb.HistoryState, records *s
 	return h
 }
 
-// defineHistory puts a definition in force. Lower limits take effect at the end of the log entry.
-func (m *machine) defineHistory(h *history, d *shoalpb.HistoryDefinition) {
+// defineHistory puts a definition in force, in place of was, which is nil for a new history. Lower limits take effect at the
+// end of the log entry.
+func (m *machine) defineHistory(h *history, was, d *shoalpb.HistoryDefinition) {
 	m.touch(h.session)
 	h.state.Definition = d
+	m.noteFilters(h, was.GetFilters())
 	m.replaceSubscriptions(h.session, d.Filters, &shoalpb.Subscription{Qos: 1, RetainHandling: 2})
 	if m.notifyDiskUse(); m.eff != nil {
 		m.eff.DeadlineMoved = true
@@ -205,6 +207,7 @@ func (m *machine) interruptHistories() {
 	for _, h := range m.histories.list {
 		m.touch(h.session)
 		h.state.ResumeAt = max(h.state.ResumeAt, h.spool.End(), 1)
+		m.noteInterruption(h)
 	}
 }
 
@@ -235,7 +238,8 @@ func (m *machine) loadHistory(c *shoalpb.LoadHistory) {
 	state.ResumeAt = max(state.ResumeAt, 1)
 	h := m.createHistory(state)
 	h.spool.SkipTo(state.RemovedEnd) // or a new reader would begin before that, and count the removed records as missed
-	m.defineHistory(h, state.Definition)
+	m.defineHistory(h, c.State.Definition, state.Definition)
+	m.noteInterruption(h)
 	if m.rules.RefusesWholeMessages { // a pin that is new would leave out the older half. The leader moves this one to the readers
 		h.pin.row = &shoalpb.HistoryPin{Name: state.Definition.Name, Id: state.Id}
 	}

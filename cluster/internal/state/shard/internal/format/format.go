@@ -114,6 +114,7 @@ type Rules struct {
 	HistoryGaps    bool // a history remembers where its offsets have jumped
 	ReadersLimited bool // readers count for the number and the memory of subscriptions
 	CountsUnread   bool // a removed history and an ended session leave what is needed to count unread messages
+	HistoryPeriods bool // a history remembers when it got and lost each filter, and when it was interrupted
 
 	// Backups.
 
@@ -218,5 +219,6 @@ func RulesOf(format uint32) Rules {
 		ReplacesAboveLimit:   format >= logformat.FormatShortages,
 		Tenants:              format >= logformat.FormatShortages,
 		RefusesWholeMessages: format >= logformat.FormatShortages,
+		HistoryPeriods:       format >= logformat.FormatShortages,
 	}
 }
