@@ -537,6 +537,36 @@ func (m *HistoryPage) findUnknown() string {
 	return ""
 }
 
+func (m *HistoryReplayCommand) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryReplayCommand"
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryReplay) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryReplay"
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *AbandonedReader) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1549,6 +1579,11 @@ func (m *Command) findUnknown() string {
 			return name
 		}
 	}
+	if m.HistoryReplay != nil {
+		if name := m.HistoryReplay.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -1607,6 +1642,9 @@ func (m *Command) PresentFields() (bits uint64) {
 	}
 	if m.JudgeWill != nil {
 		bits |= 1 << 17
+	}
+	if m.HistoryReplay != nil {
+		bits |= 1 << 18
 	}
 	return bits
 }
@@ -2354,6 +2392,11 @@ func (m *LoadSession) findUnknown() string {
 	}
 	for _, x := range m.Waiting {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.HistoryReplay != nil {
+		if name := m.HistoryReplay.findUnknown(); name != "" {
 			return name
 		}
 	}
@@ -3748,6 +3791,11 @@ func (m *SessionRow) findUnknown() string {
 	}
 	for _, x := range m.Snapshots {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.HistoryReplay != nil {
+		if name := m.HistoryReplay.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -80,6 +80,10 @@ func (m *HistoryPin) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 
 func (m *HistoryPage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *HistoryReplayCommand) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryReplay) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *AbandonedReader) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistoryMark) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }

@@ -82,6 +82,55 @@ func (HistoryCommand_Action) EnumDescriptor() ([]byte, []int) {
 	return file_history_proto_rawDescGZIP(), []int{6, 0}
 }
 
+type HistoryReplay_State int32
+
+const (
+	HistoryReplay_STATE_RUNNING   HistoryReplay_State = 0
+	HistoryReplay_STATE_DONE      HistoryReplay_State = 1
+	HistoryReplay_STATE_CANCELLED HistoryReplay_State = 2
+)
+
+// Enum value maps for HistoryReplay_State.
+var (
+	HistoryReplay_State_name = map[int32]string{
+		0: "STATE_RUNNING",
+		1: "STATE_DONE",
+		2: "STATE_CANCELLED",
+	}
+	HistoryReplay_State_value = map[string]int32{
+		"STATE_RUNNING":   0,
+		"STATE_DONE":      1,
+		"STATE_CANCELLED": 2,
+	}
+)
+
+func (x HistoryReplay_State) Enum() *HistoryReplay_State {
+	p := new(HistoryReplay_State)
+	*p = x
+	return p
+}
+
+func (x HistoryReplay_State) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (HistoryReplay_State) Descriptor() protoreflect.EnumDescriptor {
+	return file_history_proto_enumTypes[1].Descriptor()
+}
+
+func (HistoryReplay_State) Type() protoreflect.EnumType {
+	return &file_history_proto_enumTypes[1]
+}
+
+func (x HistoryReplay_State) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use HistoryReplay_State.Descriptor instead.
+func (HistoryReplay_State) EnumDescriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{12, 0}
+}
+
 // HistoryDefinition is what an operator says about a history.
 type HistoryDefinition struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -977,6 +1026,148 @@ func (x *HistoryPage) GetAbandoned() bool {
 	return false
 }
 
+// HistoryReplayCommand, of format 19, starts or cancels a replay into a durable session. The answer is CODE_UNKNOWN_ID if there
+// is no such session, or no replay to cancel. It is CODE_KNOWN if one runs already.
+type HistoryReplayCommand struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// cursor has an end. Without a cursor, the command cancels.
+	Cursor        *HistoryCursor `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryReplayCommand) Reset() {
+	*x = HistoryReplayCommand{}
+	mi := &file_history_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryReplayCommand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryReplayCommand) ProtoMessage() {}
+
+func (x *HistoryReplayCommand) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryReplayCommand.ProtoReflect.Descriptor instead.
+func (*HistoryReplayCommand) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *HistoryReplayCommand) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *HistoryReplayCommand) GetCursor() *HistoryCursor {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+// HistoryReplay, of format 19, is the latest replay of a range of a history into a session.
+type HistoryReplay struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	State     HistoryReplay_State    `protobuf:"varint,1,opt,name=state,proto3,enum=shoal.v1.HistoryReplay_State" json:"state,omitempty"`
+	Cursor    *HistoryCursor         `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`
+	StartedUs uint64                 `protobuf:"fixed64,3,opt,name=started_us,json=startedUs,proto3" json:"started_us,omitempty"`
+	// reached_us is the time of the last message that it has passed, 0 before the first.
+	ReachedUs uint64 `protobuf:"fixed64,4,opt,name=reached_us,json=reachedUs,proto3" json:"reached_us,omitempty"`
+	// queued counts the messages that it has queued, and unmatched those that no subscription has matched.
+	Queued        uint64 `protobuf:"varint,5,opt,name=queued,proto3" json:"queued,omitempty"`
+	Unmatched     uint64 `protobuf:"varint,6,opt,name=unmatched,proto3" json:"unmatched,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HistoryReplay) Reset() {
+	*x = HistoryReplay{}
+	mi := &file_history_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HistoryReplay) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HistoryReplay) ProtoMessage() {}
+
+func (x *HistoryReplay) ProtoReflect() protoreflect.Message {
+	mi := &file_history_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HistoryReplay.ProtoReflect.Descriptor instead.
+func (*HistoryReplay) Descriptor() ([]byte, []int) {
+	return file_history_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *HistoryReplay) GetState() HistoryReplay_State {
+	if x != nil {
+		return x.State
+	}
+	return HistoryReplay_STATE_RUNNING
+}
+
+func (x *HistoryReplay) GetCursor() *HistoryCursor {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *HistoryReplay) GetStartedUs() uint64 {
+	if x != nil {
+		return x.StartedUs
+	}
+	return 0
+}
+
+func (x *HistoryReplay) GetReachedUs() uint64 {
+	if x != nil {
+		return x.ReachedUs
+	}
+	return 0
+}
+
+func (x *HistoryReplay) GetQueued() uint64 {
+	if x != nil {
+		return x.Queued
+	}
+	return 0
+}
+
+func (x *HistoryReplay) GetUnmatched() uint64 {
+	if x != nil {
+		return x.Unmatched
+	}
+	return 0
+}
+
 // AbandonedReader, of format 16, is a reader whose session has ended. It is kept until its unread messages are counted.
 type AbandonedReader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -990,7 +1181,7 @@ type AbandonedReader struct {
 
 func (x *AbandonedReader) Reset() {
 	*x = AbandonedReader{}
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1002,7 +1193,7 @@ func (x *AbandonedReader) String() string {
 func (*AbandonedReader) ProtoMessage() {}
 
 func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[11]
+	mi := &file_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1015,7 +1206,7 @@ func (x *AbandonedReader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbandonedReader.ProtoReflect.Descriptor instead.
 func (*AbandonedReader) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{11}
+	return file_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AbandonedReader) GetClient() string {
@@ -1059,7 +1250,7 @@ type HistoryMark struct {
 
 func (x *HistoryMark) Reset() {
 	*x = HistoryMark{}
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1262,7 @@ func (x *HistoryMark) String() string {
 func (*HistoryMark) ProtoMessage() {}
 
 func (x *HistoryMark) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[12]
+	mi := &file_history_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1275,7 @@ func (x *HistoryMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryMark.ProtoReflect.Descriptor instead.
 func (*HistoryMark) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{12}
+	return file_history_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HistoryMark) GetId() uint64 {
@@ -1130,7 +1321,7 @@ type ConnectorOverlap struct {
 
 func (x *ConnectorOverlap) Reset() {
 	*x = ConnectorOverlap{}
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1142,7 +1333,7 @@ func (x *ConnectorOverlap) String() string {
 func (*ConnectorOverlap) ProtoMessage() {}
 
 func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[13]
+	mi := &file_history_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1155,7 +1346,7 @@ func (x *ConnectorOverlap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorOverlap.ProtoReflect.Descriptor instead.
 func (*ConnectorOverlap) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{13}
+	return file_history_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ConnectorOverlap) GetBegin() *HistoryMark {
@@ -1192,7 +1383,7 @@ type LoadHistory struct {
 
 func (x *LoadHistory) Reset() {
 	*x = LoadHistory{}
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1204,7 +1395,7 @@ func (x *LoadHistory) String() string {
 func (*LoadHistory) ProtoMessage() {}
 
 func (x *LoadHistory) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[14]
+	mi := &file_history_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1217,7 +1408,7 @@ func (x *LoadHistory) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadHistory.ProtoReflect.Descriptor instead.
 func (*LoadHistory) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{14}
+	return file_history_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LoadHistory) GetState() *HistoryState {
@@ -1263,7 +1454,7 @@ type HistoryRequest struct {
 
 func (x *HistoryRequest) Reset() {
 	*x = HistoryRequest{}
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1466,7 @@ func (x *HistoryRequest) String() string {
 func (*HistoryRequest) ProtoMessage() {}
 
 func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[15]
+	mi := &file_history_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1479,7 @@ func (x *HistoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryRequest.ProtoReflect.Descriptor instead.
 func (*HistoryRequest) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{15}
+	return file_history_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HistoryRequest) GetGroup() uint32 {
@@ -1398,7 +1589,7 @@ type HistoryReply struct {
 
 func (x *HistoryReply) Reset() {
 	*x = HistoryReply{}
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1410,7 +1601,7 @@ func (x *HistoryReply) String() string {
 func (*HistoryReply) ProtoMessage() {}
 
 func (x *HistoryReply) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[16]
+	mi := &file_history_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1423,7 +1614,7 @@ func (x *HistoryReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReply.ProtoReflect.Descriptor instead.
 func (*HistoryReply) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{16}
+	return file_history_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *HistoryReply) GetNotLeader() bool {
@@ -1515,7 +1706,7 @@ type HistoryUnread struct {
 
 func (x *HistoryUnread) Reset() {
 	*x = HistoryUnread{}
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1527,7 +1718,7 @@ func (x *HistoryUnread) String() string {
 func (*HistoryUnread) ProtoMessage() {}
 
 func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[17]
+	mi := &file_history_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1540,7 +1731,7 @@ func (x *HistoryUnread) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryUnread.ProtoReflect.Descriptor instead.
 func (*HistoryUnread) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{17}
+	return file_history_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HistoryUnread) GetMessages() uint64 {
@@ -1631,7 +1822,7 @@ type HistoryReaders struct {
 
 func (x *HistoryReaders) Reset() {
 	*x = HistoryReaders{}
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1834,7 @@ func (x *HistoryReaders) String() string {
 func (*HistoryReaders) ProtoMessage() {}
 
 func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[18]
+	mi := &file_history_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1847,7 @@ func (x *HistoryReaders) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryReaders.ProtoReflect.Descriptor instead.
 func (*HistoryReaders) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{18}
+	return file_history_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HistoryReaders) GetCursors() []*HistoryCursor {
@@ -1694,7 +1885,7 @@ type HistoryInfo struct {
 
 func (x *HistoryInfo) Reset() {
 	*x = HistoryInfo{}
-	mi := &file_history_proto_msgTypes[19]
+	mi := &file_history_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1706,7 +1897,7 @@ func (x *HistoryInfo) String() string {
 func (*HistoryInfo) ProtoMessage() {}
 
 func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[19]
+	mi := &file_history_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1719,7 +1910,7 @@ func (x *HistoryInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryInfo.ProtoReflect.Descriptor instead.
 func (*HistoryInfo) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{19}
+	return file_history_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HistoryInfo) GetState() *HistoryState {
@@ -1834,7 +2025,7 @@ type HistoryOutlook struct {
 
 func (x *HistoryOutlook) Reset() {
 	*x = HistoryOutlook{}
-	mi := &file_history_proto_msgTypes[20]
+	mi := &file_history_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +2037,7 @@ func (x *HistoryOutlook) String() string {
 func (*HistoryOutlook) ProtoMessage() {}
 
 func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[20]
+	mi := &file_history_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +2050,7 @@ func (x *HistoryOutlook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryOutlook.ProtoReflect.Descriptor instead.
 func (*HistoryOutlook) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{20}
+	return file_history_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HistoryOutlook) GetBytesPerHour() uint64 {
@@ -1916,7 +2107,7 @@ type HistorySource struct {
 
 func (x *HistorySource) Reset() {
 	*x = HistorySource{}
-	mi := &file_history_proto_msgTypes[21]
+	mi := &file_history_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1928,7 +2119,7 @@ func (x *HistorySource) String() string {
 func (*HistorySource) ProtoMessage() {}
 
 func (x *HistorySource) ProtoReflect() protoreflect.Message {
-	mi := &file_history_proto_msgTypes[21]
+	mi := &file_history_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1941,7 +2132,7 @@ func (x *HistorySource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySource.ProtoReflect.Descriptor instead.
 func (*HistorySource) Descriptor() ([]byte, []int) {
-	return file_history_proto_rawDescGZIP(), []int{21}
+	return file_history_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *HistorySource) GetName() []byte {
@@ -2053,7 +2244,24 @@ const file_history_proto_rawDesc = "" +
 	"\x04next\x18\x04 \x01(\v2\x17.shoal.v1.HistoryCursorR\x04next\x12-\n" +
 	"\bmessages\x18\x05 \x03(\v2\x11.shoal.v1.MessageR\bmessages\x12\x12\n" +
 	"\x04done\x18\x06 \x01(\bR\x04done\x12\x1c\n" +
-	"\tabandoned\x18\a \x01(\bR\tabandoned\"\xa9\x01\n" +
+	"\tabandoned\x18\a \x01(\bR\tabandoned\"_\n" +
+	"\x14HistoryReplayCommand\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12/\n" +
+	"\x06cursor\x18\x02 \x01(\v2\x17.shoal.v1.HistoryCursorR\x06cursor\"\xaa\x02\n" +
+	"\rHistoryReplay\x123\n" +
+	"\x05state\x18\x01 \x01(\x0e2\x1d.shoal.v1.HistoryReplay.StateR\x05state\x12/\n" +
+	"\x06cursor\x18\x02 \x01(\v2\x17.shoal.v1.HistoryCursorR\x06cursor\x12\x1d\n" +
+	"\n" +
+	"started_us\x18\x03 \x01(\x06R\tstartedUs\x12\x1d\n" +
+	"\n" +
+	"reached_us\x18\x04 \x01(\x06R\treachedUs\x12\x16\n" +
+	"\x06queued\x18\x05 \x01(\x04R\x06queued\x12\x1c\n" +
+	"\tunmatched\x18\x06 \x01(\x04R\tunmatched\"?\n" +
+	"\x05State\x12\x11\n" +
+	"\rSTATE_RUNNING\x10\x00\x12\x0e\n" +
+	"\n" +
+	"STATE_DONE\x10\x01\x12\x13\n" +
+	"\x0fSTATE_CANCELLED\x10\x02\"\xa9\x01\n" +
 	"\x0fAbandonedReader\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12:\n" +
 	"\fsubscription\x18\x02 \x01(\v2\x16.shoal.v1.SubscriptionR\fsubscription\x12\x1f\n" +
@@ -2158,72 +2366,78 @@ func file_history_proto_rawDescGZIP() []byte {
 	return file_history_proto_rawDescData
 }
 
-var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_history_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_history_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_history_proto_goTypes = []any{
-	(HistoryCommand_Action)(0), // 0: shoal.v1.HistoryCommand.Action
-	(*HistoryDefinition)(nil),  // 1: shoal.v1.HistoryDefinition
-	(*HistoryKeys)(nil),        // 2: shoal.v1.HistoryKeys
-	(*TopicKeys)(nil),          // 3: shoal.v1.TopicKeys
-	(*HistoryState)(nil),       // 4: shoal.v1.HistoryState
-	(*HistoryPeriod)(nil),      // 5: shoal.v1.HistoryPeriod
-	(*HistoryGap)(nil),         // 6: shoal.v1.HistoryGap
-	(*HistoryCommand)(nil),     // 7: shoal.v1.HistoryCommand
-	(*HistoryBudget)(nil),      // 8: shoal.v1.HistoryBudget
-	(*HistoryPins)(nil),        // 9: shoal.v1.HistoryPins
-	(*HistoryPin)(nil),         // 10: shoal.v1.HistoryPin
-	(*HistoryPage)(nil),        // 11: shoal.v1.HistoryPage
-	(*AbandonedReader)(nil),    // 12: shoal.v1.AbandonedReader
-	(*HistoryMark)(nil),        // 13: shoal.v1.HistoryMark
-	(*ConnectorOverlap)(nil),   // 14: shoal.v1.ConnectorOverlap
-	(*LoadHistory)(nil),        // 15: shoal.v1.LoadHistory
-	(*HistoryRequest)(nil),     // 16: shoal.v1.HistoryRequest
-	(*HistoryReply)(nil),       // 17: shoal.v1.HistoryReply
-	(*HistoryUnread)(nil),      // 18: shoal.v1.HistoryUnread
-	(*HistoryReaders)(nil),     // 19: shoal.v1.HistoryReaders
-	(*HistoryInfo)(nil),        // 20: shoal.v1.HistoryInfo
-	(*HistoryOutlook)(nil),     // 21: shoal.v1.HistoryOutlook
-	(*HistorySource)(nil),      // 22: shoal.v1.HistorySource
-	(*HistoryCursor)(nil),      // 23: shoal.v1.HistoryCursor
-	(*Message)(nil),            // 24: shoal.v1.Message
-	(*Subscription)(nil),       // 25: shoal.v1.Subscription
+	(HistoryCommand_Action)(0),   // 0: shoal.v1.HistoryCommand.Action
+	(HistoryReplay_State)(0),     // 1: shoal.v1.HistoryReplay.State
+	(*HistoryDefinition)(nil),    // 2: shoal.v1.HistoryDefinition
+	(*HistoryKeys)(nil),          // 3: shoal.v1.HistoryKeys
+	(*TopicKeys)(nil),            // 4: shoal.v1.TopicKeys
+	(*HistoryState)(nil),         // 5: shoal.v1.HistoryState
+	(*HistoryPeriod)(nil),        // 6: shoal.v1.HistoryPeriod
+	(*HistoryGap)(nil),           // 7: shoal.v1.HistoryGap
+	(*HistoryCommand)(nil),       // 8: shoal.v1.HistoryCommand
+	(*HistoryBudget)(nil),        // 9: shoal.v1.HistoryBudget
+	(*HistoryPins)(nil),          // 10: shoal.v1.HistoryPins
+	(*HistoryPin)(nil),           // 11: shoal.v1.HistoryPin
+	(*HistoryPage)(nil),          // 12: shoal.v1.HistoryPage
+	(*HistoryReplayCommand)(nil), // 13: shoal.v1.HistoryReplayCommand
+	(*HistoryReplay)(nil),        // 14: shoal.v1.HistoryReplay
+	(*AbandonedReader)(nil),      // 15: shoal.v1.AbandonedReader
+	(*HistoryMark)(nil),          // 16: shoal.v1.HistoryMark
+	(*ConnectorOverlap)(nil),     // 17: shoal.v1.ConnectorOverlap
+	(*LoadHistory)(nil),          // 18: shoal.v1.LoadHistory
+	(*HistoryRequest)(nil),       // 19: shoal.v1.HistoryRequest
+	(*HistoryReply)(nil),         // 20: shoal.v1.HistoryReply
+	(*HistoryUnread)(nil),        // 21: shoal.v1.HistoryUnread
+	(*HistoryReaders)(nil),       // 22: shoal.v1.HistoryReaders
+	(*HistoryInfo)(nil),          // 23: shoal.v1.HistoryInfo
+	(*HistoryOutlook)(nil),       // 24: shoal.v1.HistoryOutlook
+	(*HistorySource)(nil),        // 25: shoal.v1.HistorySource
+	(*HistoryCursor)(nil),        // 26: shoal.v1.HistoryCursor
+	(*Message)(nil),              // 27: shoal.v1.Message
+	(*Subscription)(nil),         // 28: shoal.v1.Subscription
 }
 var file_history_proto_depIdxs = []int32{
-	2,  // 0: shoal.v1.HistoryDefinition.keys:type_name -> shoal.v1.HistoryKeys
-	3,  // 1: shoal.v1.HistoryKeys.for_topics:type_name -> shoal.v1.TopicKeys
-	1,  // 2: shoal.v1.HistoryState.definition:type_name -> shoal.v1.HistoryDefinition
-	1,  // 3: shoal.v1.HistoryState.declared:type_name -> shoal.v1.HistoryDefinition
-	6,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
-	5,  // 5: shoal.v1.HistoryState.kept:type_name -> shoal.v1.HistoryPeriod
-	5,  // 6: shoal.v1.HistoryState.interruptions:type_name -> shoal.v1.HistoryPeriod
+	3,  // 0: shoal.v1.HistoryDefinition.keys:type_name -> shoal.v1.HistoryKeys
+	4,  // 1: shoal.v1.HistoryKeys.for_topics:type_name -> shoal.v1.TopicKeys
+	2,  // 2: shoal.v1.HistoryState.definition:type_name -> shoal.v1.HistoryDefinition
+	2,  // 3: shoal.v1.HistoryState.declared:type_name -> shoal.v1.HistoryDefinition
+	7,  // 4: shoal.v1.HistoryState.gaps:type_name -> shoal.v1.HistoryGap
+	6,  // 5: shoal.v1.HistoryState.kept:type_name -> shoal.v1.HistoryPeriod
+	6,  // 6: shoal.v1.HistoryState.interruptions:type_name -> shoal.v1.HistoryPeriod
 	0,  // 7: shoal.v1.HistoryCommand.action:type_name -> shoal.v1.HistoryCommand.Action
-	1,  // 8: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
-	1,  // 9: shoal.v1.HistoryCommand.expected:type_name -> shoal.v1.HistoryDefinition
-	10, // 10: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
-	23, // 11: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
-	23, // 12: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
-	24, // 13: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
-	25, // 14: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
-	13, // 15: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
-	4,  // 16: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
-	23, // 17: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
-	23, // 18: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
-	20, // 19: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
-	24, // 20: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
-	23, // 21: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
-	18, // 22: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
-	10, // 23: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
-	23, // 24: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
-	4,  // 25: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
-	21, // 26: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
-	5,  // 27: shoal.v1.HistoryInfo.unreadable:type_name -> shoal.v1.HistoryPeriod
-	22, // 28: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
-	22, // 29: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
-	30, // [30:30] is the sub-list for method output_type
-	30, // [30:30] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	2,  // 8: shoal.v1.HistoryCommand.definition:type_name -> shoal.v1.HistoryDefinition
+	2,  // 9: shoal.v1.HistoryCommand.expected:type_name -> shoal.v1.HistoryDefinition
+	11, // 10: shoal.v1.HistoryPins.pins:type_name -> shoal.v1.HistoryPin
+	26, // 11: shoal.v1.HistoryPage.from:type_name -> shoal.v1.HistoryCursor
+	26, // 12: shoal.v1.HistoryPage.next:type_name -> shoal.v1.HistoryCursor
+	27, // 13: shoal.v1.HistoryPage.messages:type_name -> shoal.v1.Message
+	26, // 14: shoal.v1.HistoryReplayCommand.cursor:type_name -> shoal.v1.HistoryCursor
+	1,  // 15: shoal.v1.HistoryReplay.state:type_name -> shoal.v1.HistoryReplay.State
+	26, // 16: shoal.v1.HistoryReplay.cursor:type_name -> shoal.v1.HistoryCursor
+	28, // 17: shoal.v1.AbandonedReader.subscription:type_name -> shoal.v1.Subscription
+	16, // 18: shoal.v1.ConnectorOverlap.begin:type_name -> shoal.v1.HistoryMark
+	5,  // 19: shoal.v1.LoadHistory.state:type_name -> shoal.v1.HistoryState
+	26, // 20: shoal.v1.HistoryRequest.cursor:type_name -> shoal.v1.HistoryCursor
+	26, // 21: shoal.v1.HistoryRequest.unread_of:type_name -> shoal.v1.HistoryCursor
+	23, // 22: shoal.v1.HistoryReply.histories:type_name -> shoal.v1.HistoryInfo
+	27, // 23: shoal.v1.HistoryReply.messages:type_name -> shoal.v1.Message
+	26, // 24: shoal.v1.HistoryReply.next:type_name -> shoal.v1.HistoryCursor
+	21, // 25: shoal.v1.HistoryReply.unread:type_name -> shoal.v1.HistoryUnread
+	11, // 26: shoal.v1.HistoryReply.pins:type_name -> shoal.v1.HistoryPin
+	26, // 27: shoal.v1.HistoryReaders.cursors:type_name -> shoal.v1.HistoryCursor
+	5,  // 28: shoal.v1.HistoryInfo.state:type_name -> shoal.v1.HistoryState
+	24, // 29: shoal.v1.HistoryInfo.outlook:type_name -> shoal.v1.HistoryOutlook
+	6,  // 30: shoal.v1.HistoryInfo.unreadable:type_name -> shoal.v1.HistoryPeriod
+	25, // 31: shoal.v1.HistoryOutlook.client:type_name -> shoal.v1.HistorySource
+	25, // 32: shoal.v1.HistoryOutlook.topic:type_name -> shoal.v1.HistorySource
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_history_proto_init() }
@@ -2237,8 +2451,8 @@ func file_history_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_history_proto_rawDesc), len(file_history_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   22,
+			NumEnums:      2,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -185,7 +185,9 @@ type HistoryOrigin struct {
 	// prefix goes before the topic when the message is sent to a client.
 	Prefix string `protobuf:"bytes,4,opt,name=prefix,proto3" json:"prefix,omitempty"`
 	// allowed, of format 16: the rules allowed its topic when its reader last subscribed. So it is a loss if they deny it.
-	Allowed       bool `protobuf:"varint,5,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	Allowed bool `protobuf:"varint,5,opt,name=allowed,proto3" json:"allowed,omitempty"`
+	// replayed, of format 19: an operator has sent it to the session, whose client need not be allowed to read the history.
+	Replayed      bool `protobuf:"varint,6,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,6 +253,13 @@ func (x *HistoryOrigin) GetPrefix() string {
 func (x *HistoryOrigin) GetAllowed() bool {
 	if x != nil {
 		return x.Allowed
+	}
+	return false
+}
+
+func (x *HistoryOrigin) GetReplayed() bool {
+	if x != nil {
+		return x.Replayed
 	}
 	return false
 }
@@ -1002,13 +1011,14 @@ const file_message_proto_rawDesc = "" +
 	"\x04user\x18\v \x01(\tR\x04user\x121\n" +
 	"\ahistory\x18\f \x01(\v2\x17.shoal.v1.HistoryOriginR\ahistoryB\f\n" +
 	"\n" +
-	"_expiry_ms\"}\n" +
+	"_expiry_ms\"\x99\x01\n" +
 	"\rHistoryOrigin\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x06R\x02id\x12\x16\n" +
 	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x16\n" +
 	"\x06prefix\x18\x04 \x01(\tR\x06prefix\x12\x18\n" +
-	"\aallowed\x18\x05 \x01(\bR\aallowed\"\x86\x02\n" +
+	"\aallowed\x18\x05 \x01(\bR\aallowed\x12\x1a\n" +
+	"\breplayed\x18\x06 \x01(\bR\breplayed\"\x86\x02\n" +
 	"\rHistoryCursor\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x1a\n" +

@@ -3703,7 +3703,9 @@ type SessionInfo struct {
 	// unread is what waits for it in histories, beside queued. Only messages, bytes and age_ms are set.
 	Unread *HistoryUnread `protobuf:"bytes,31,opt,name=unread,proto3" json:"unread,omitempty"`
 	// user_limits, of format 19, are the session's own limits, if a change of its user's limits takes effect on its queue at once.
-	UserLimits    *QueueLimits `protobuf:"bytes,32,opt,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
+	UserLimits *QueueLimits `protobuf:"bytes,32,opt,name=user_limits,json=userLimits,proto3" json:"user_limits,omitempty"`
+	// history_replay, of format 19, is set only if the request is exact.
+	HistoryReplay *HistoryReplay `protobuf:"bytes,33,opt,name=history_replay,json=historyReplay,proto3" json:"history_replay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3874,6 +3876,13 @@ func (x *SessionInfo) GetUnread() *HistoryUnread {
 func (x *SessionInfo) GetUserLimits() *QueueLimits {
 	if x != nil {
 		return x.UserLimits
+	}
+	return nil
+}
+
+func (x *SessionInfo) GetHistoryReplay() *HistoryReplay {
+	if x != nil {
+		return x.HistoryReplay
 	}
 	return nil
 }
@@ -6742,7 +6751,7 @@ const file_peer_proto_rawDesc = "" +
 	"\aentries\x18\x06 \x03(\v2\x18.shoal.v1.ConnectorEntryR\aentries\x12\x16\n" +
 	"\x06leader\x18\a \x01(\tR\x06leader\x12*\n" +
 	"\x11set_aside_dropped\x18\b \x01(\x04R\x0fsetAsideDropped\x12\x1b\n" +
-	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\x8d\x05\n" +
+	"\tfirst_seq\x18\t \x01(\x04R\bfirstSeq\"\xcd\x05\n" +
 	"\vSessionInfo\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x12\n" +
@@ -6765,7 +6774,8 @@ const file_peer_proto_rawDesc = "" +
 	"\tfull_in_s\x18\x1e \x01(\x04H\x00R\afullInS\x88\x01\x01\x12/\n" +
 	"\x06unread\x18\x1f \x01(\v2\x17.shoal.v1.HistoryUnreadR\x06unread\x126\n" +
 	"\vuser_limits\x18  \x01(\v2\x15.shoal.v1.QueueLimitsR\n" +
-	"userLimitsB\f\n" +
+	"userLimits\x12>\n" +
+	"\x0ehistory_replay\x18! \x01(\v2\x17.shoal.v1.HistoryReplayR\rhistoryReplayB\f\n" +
 	"\n" +
 	"_full_in_s\"f\n" +
 	"\x0eClientsRequest\x12\x12\n" +
@@ -7080,9 +7090,10 @@ var file_peer_proto_goTypes = []any{
 	(*QueueLimits)(nil),            // 82: shoal.v1.QueueLimits
 	(*Subscription)(nil),           // 83: shoal.v1.Subscription
 	(*HistoryUnread)(nil),          // 84: shoal.v1.HistoryUnread
-	(*Owner)(nil),                  // 85: shoal.v1.Owner
-	(*HistoryReaders)(nil),         // 86: shoal.v1.HistoryReaders
-	(*GiveUp)(nil),                 // 87: shoal.v1.GiveUp
+	(*HistoryReplay)(nil),          // 85: shoal.v1.HistoryReplay
+	(*Owner)(nil),                  // 86: shoal.v1.Owner
+	(*HistoryReaders)(nil),         // 87: shoal.v1.HistoryReaders
+	(*GiveUp)(nil),                 // 88: shoal.v1.GiveUp
 }
 var file_peer_proto_depIdxs = []int32{
 	72, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
@@ -7122,34 +7133,35 @@ var file_peer_proto_depIdxs = []int32{
 	83, // 34: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
 	84, // 35: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
 	82, // 36: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
-	49, // 37: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	40, // 38: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	83, // 39: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	45, // 40: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	49, // 41: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	52, // 42: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	85, // 43: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	54, // 44: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	85, // 45: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	57, // 46: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	57, // 47: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	69, // 48: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	86, // 49: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	86, // 50: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 51: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	87, // 52: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	67, // 53: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	68, // 54: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	68, // 55: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	87, // 56: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	73, // 57: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	70, // 58: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	71, // 59: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	60, // [60:60] is the sub-list for method output_type
-	60, // [60:60] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	85, // 37: shoal.v1.SessionInfo.history_replay:type_name -> shoal.v1.HistoryReplay
+	49, // 38: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	40, // 39: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	83, // 40: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	45, // 41: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	49, // 42: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	52, // 43: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	86, // 44: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	54, // 45: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	86, // 46: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	57, // 47: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	57, // 48: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	69, // 49: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	87, // 50: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	87, // 51: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 52: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	88, // 53: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	67, // 54: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	68, // 55: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	68, // 56: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	88, // 57: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	73, // 58: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	70, // 59: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	71, // 60: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	61, // [61:61] is the sub-list for method output_type
+	61, // [61:61] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

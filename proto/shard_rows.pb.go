@@ -1259,8 +1259,10 @@ type SessionRow struct {
 	Snapshots []*SnapshotRow `protobuf:"bytes,53,rep,name=snapshots,proto3" json:"snapshots,omitempty"`
 	// snapshots_moved_ms is the shard's clock when one of them last made progress.
 	SnapshotsMovedMs uint64 `protobuf:"varint,54,opt,name=snapshots_moved_ms,json=snapshotsMovedMs,proto3" json:"snapshots_moved_ms,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// history_replay, of format 19, is the latest one into the session.
+	HistoryReplay *HistoryReplay `protobuf:"bytes,56,opt,name=history_replay,json=historyReplay,proto3" json:"history_replay,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionRow) Reset() {
@@ -1585,6 +1587,13 @@ func (x *SessionRow) GetSnapshotsMovedMs() uint64 {
 		return x.SnapshotsMovedMs
 	}
 	return 0
+}
+
+func (x *SessionRow) GetHistoryReplay() *HistoryReplay {
+	if x != nil {
+		return x.HistoryReplay
+	}
+	return nil
 }
 
 // SnapshotRow is a SUBSCRIBE whose retained messages come before the live ones.
@@ -2865,7 +2874,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x04conn\x18\x03 \x01(\x04R\x04conn\x12\"\n" +
 	"\x04pick\x18\x04 \x01(\v2\x0e.shoal.v1.PickR\x04pick\x12%\n" +
 	"\x05login\x18\x05 \x01(\v2\x0f.shoal.v1.LoginR\x05login\x12\x10\n" +
-	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\xce\v\n" +
+	"\x03seq\x18\x06 \x01(\x04R\x03seq\"\x8e\f\n" +
 	"\n" +
 	"SessionRow\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\bR\adurable\x12\x12\n" +
@@ -2916,7 +2925,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\flater_limits\x182 \x01(\v2\x15.shoal.v1.QueueLimitsR\vlaterLimits\x12\x19\n" +
 	"\bhas_user\x183 \x01(\bR\ahasUser\x123\n" +
 	"\tsnapshots\x185 \x03(\v2\x15.shoal.v1.SnapshotRowR\tsnapshots\x12,\n" +
-	"\x12snapshots_moved_ms\x186 \x01(\x04R\x10snapshotsMovedMs\"\xb9\x01\n" +
+	"\x12snapshots_moved_ms\x186 \x01(\x04R\x10snapshotsMovedMs\x12>\n" +
+	"\x0ehistory_replay\x188 \x01(\v2\x17.shoal.v1.HistoryReplayR\rhistoryReplay\"\xb9\x01\n" +
 	"\vSnapshotRow\x12\x18\n" +
 	"\afilters\x18\x01 \x03(\tR\afilters\x12!\n" +
 	"\ffirst_replay\x18\x02 \x01(\x04R\vfirstReplay\x12\x1f\n" +
@@ -3076,8 +3086,9 @@ var file_shard_rows_proto_goTypes = []any{
 	(*ConnectorState)(nil),  // 42: shoal.v1.ConnectorState
 	(*ReceiveRule)(nil),     // 43: shoal.v1.ReceiveRule
 	(*RulesStamp)(nil),      // 44: shoal.v1.RulesStamp
-	(*WaitingCopy)(nil),     // 45: shoal.v1.WaitingCopy
-	(*Open)(nil),            // 46: shoal.v1.Open
+	(*HistoryReplay)(nil),   // 45: shoal.v1.HistoryReplay
+	(*WaitingCopy)(nil),     // 46: shoal.v1.WaitingCopy
+	(*Open)(nil),            // 47: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -3112,22 +3123,23 @@ var file_shard_rows_proto_depIdxs = []int32{
 	44, // 29: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
 	41, // 30: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
 	11, // 31: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
-	45, // 32: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
-	46, // 33: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	18, // 34: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	40, // 35: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	16, // 36: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	18, // 37: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	18, // 38: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	33, // 39: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	20, // 40: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	21, // 41: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	22, // 42: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	43, // [43:43] is the sub-list for method output_type
-	43, // [43:43] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	45, // 32: shoal.v1.SessionRow.history_replay:type_name -> shoal.v1.HistoryReplay
+	46, // 33: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
+	47, // 34: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	18, // 35: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	40, // 36: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	16, // 37: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	18, // 38: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	18, // 39: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	33, // 40: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	20, // 41: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	21, // 42: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	22, // 43: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	44, // [44:44] is the sub-list for method output_type
+	44, // [44:44] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

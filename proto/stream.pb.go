@@ -1012,7 +1012,8 @@ type Command struct {
 	// To shards, from nodes; of format 18:
 	SetQueueLimits *SetQueueLimits `protobuf:"bytes,18,opt,name=set_queue_limits,json=setQueueLimits,proto3" json:"set_queue_limits,omitempty"`
 	// To shards, from nodes; of format 19:
-	JudgeWill     *JudgeWill `protobuf:"bytes,19,opt,name=judge_will,json=judgeWill,proto3" json:"judge_will,omitempty"`
+	JudgeWill     *JudgeWill            `protobuf:"bytes,19,opt,name=judge_will,json=judgeWill,proto3" json:"judge_will,omitempty"`
+	HistoryReplay *HistoryReplayCommand `protobuf:"bytes,21,opt,name=history_replay,json=historyReplay,proto3" json:"history_replay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1169,6 +1170,13 @@ func (x *Command) GetSetQueueLimits() *SetQueueLimits {
 func (x *Command) GetJudgeWill() *JudgeWill {
 	if x != nil {
 		return x.JudgeWill
+	}
+	return nil
+}
+
+func (x *Command) GetHistoryReplay() *HistoryReplayCommand {
+	if x != nil {
+		return x.HistoryReplay
 	}
 	return nil
 }
@@ -5343,7 +5351,9 @@ type LoadSession struct {
 	// has_user, of format 19, is as in SessionRow.
 	HasUser bool `protobuf:"varint,12,opt,name=has_user,json=hasUser,proto3" json:"has_user,omitempty"`
 	// waiting, of format 19, follow the messages of the queue when the restore ends.
-	Waiting       []*WaitingCopy `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	Waiting []*WaitingCopy `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
+	// history_replay, of format 19, is as in SessionRow.
+	HistoryReplay *HistoryReplay `protobuf:"bytes,14,opt,name=history_replay,json=historyReplay,proto3" json:"history_replay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5465,6 +5475,13 @@ func (x *LoadSession) GetHasUser() bool {
 func (x *LoadSession) GetWaiting() []*WaitingCopy {
 	if x != nil {
 		return x.Waiting
+	}
+	return nil
+}
+
+func (x *LoadSession) GetHistoryReplay() *HistoryReplay {
+	if x != nil {
+		return x.HistoryReplay
 	}
 	return nil
 }
@@ -7574,7 +7591,7 @@ const file_stream_proto_rawDesc = "" +
 	"sourceTerm\x12!\n" +
 	"\fsource_index\x18\f \x01(\x04R\vsourceIndex\x12\x18\n" +
 	"\alineage\x18\r \x01(\fR\alineage\x12\x18\n" +
-	"\aresumes\x18\x0e \x01(\bR\aresumes\"\xe6\x06\n" +
+	"\aresumes\x18\x0e \x01(\bR\aresumes\"\xad\a\n" +
 	"\aCommand\x12(\n" +
 	"\x06append\x18\x01 \x01(\v2\x10.shoal.v1.AppendR\x06append\x12\"\n" +
 	"\x04open\x18\x02 \x01(\v2\x0e.shoal.v1.OpenR\x04open\x12%\n" +
@@ -7596,7 +7613,8 @@ const file_stream_proto_rawDesc = "" +
 	"endOffline\x12B\n" +
 	"\x10set_queue_limits\x18\x12 \x01(\v2\x18.shoal.v1.SetQueueLimitsR\x0esetQueueLimits\x122\n" +
 	"\n" +
-	"judge_will\x18\x13 \x01(\v2\x13.shoal.v1.JudgeWillR\tjudgeWill\"z\n" +
+	"judge_will\x18\x13 \x01(\v2\x13.shoal.v1.JudgeWillR\tjudgeWill\x12E\n" +
+	"\x0ehistory_replay\x18\x15 \x01(\v2\x1e.shoal.v1.HistoryReplayCommandR\rhistoryReplay\"z\n" +
 	"\x06Append\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12$\n" +
 	"\x05picks\x18\x02 \x03(\v2\x0e.shoal.v1.PickR\x05picks\x12\x1d\n" +
@@ -7991,7 +8009,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tLoadQueue\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xed\x03\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xad\x04\n" +
 	"\vLoadSession\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x19\n" +
@@ -8006,7 +8024,8 @@ const file_stream_proto_rawDesc = "" +
 	" \x03(\v2\x16.shoal.v1.LoadReceivedR\breceived\x126\n" +
 	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x19\n" +
 	"\bhas_user\x18\f \x01(\bR\ahasUser\x12/\n" +
-	"\awaiting\x18\r \x03(\v2\x15.shoal.v1.WaitingCopyR\awaiting\"t\n" +
+	"\awaiting\x18\r \x03(\v2\x15.shoal.v1.WaitingCopyR\awaiting\x12>\n" +
+	"\x0ehistory_replay\x18\x0e \x01(\v2\x17.shoal.v1.HistoryReplayR\rhistoryReplay\"t\n" +
 	"\fLoadReceived\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x04R\x04hash\x12\x18\n" +
@@ -8306,16 +8325,18 @@ var file_stream_proto_goTypes = []any{
 	(*RaiseVersion)(nil),         // 99: shoal.v1.RaiseVersion
 	(*Recover)(nil),              // 100: shoal.v1.Recover
 	(*HistoryCommand)(nil),       // 101: shoal.v1.HistoryCommand
-	(*Message)(nil),              // 102: shoal.v1.Message
-	(*Will)(nil),                 // 103: shoal.v1.Will
-	(*Receiver)(nil),             // 104: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 105: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 106: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 107: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 108: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 109: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 110: shoal.v1.LoadHistory
-	(*Login)(nil),                // 111: shoal.v1.Login
+	(*HistoryReplayCommand)(nil), // 102: shoal.v1.HistoryReplayCommand
+	(*Message)(nil),              // 103: shoal.v1.Message
+	(*Will)(nil),                 // 104: shoal.v1.Will
+	(*Receiver)(nil),             // 105: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 106: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 107: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 108: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 109: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 110: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 111: shoal.v1.LoadHistory
+	(*HistoryReplay)(nil),        // 112: shoal.v1.HistoryReplay
+	(*Login)(nil),                // 113: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -8378,98 +8399,100 @@ var file_stream_proto_depIdxs = []int32{
 	21,  // 57: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 58: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 59: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	102, // 60: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 61: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	32,  // 62: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 63: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 64: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	102, // 65: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	103, // 66: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	23,  // 67: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	86,  // 68: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 69: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	16,  // 70: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	104, // 71: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	105, // 72: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
-	19,  // 73: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
-	18,  // 74: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
-	23,  // 75: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
-	0,   // 76: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	24,  // 77: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
-	0,   // 78: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	106, // 79: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	102, // 80: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	102, // 81: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	32,  // 82: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	31,  // 83: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	32,  // 84: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 85: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	37,  // 86: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	107, // 87: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 88: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	23,  // 89: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	39,  // 90: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	37,  // 91: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	108, // 92: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	109, // 93: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	102, // 94: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	102, // 95: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	43,  // 96: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	102, // 97: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	102, // 98: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	50,  // 99: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	32,  // 100: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	31,  // 101: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	52,  // 102: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	53,  // 103: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	54,  // 104: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	57,  // 105: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	58,  // 106: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	59,  // 107: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	76,  // 108: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	110, // 109: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	102, // 110: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	103, // 111: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	106, // 112: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	23,  // 113: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	55,  // 114: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36,  // 115: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	28,  // 116: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	56,  // 117: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	102, // 118: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	103, // 119: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	102, // 120: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 121: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	56,  // 122: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	52,  // 123: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	53,  // 124: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	62,  // 125: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	61,  // 126: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	48,  // 127: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	111, // 128: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 129: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 130: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	102, // 131: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	68,  // 132: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	67,  // 133: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 134: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 135: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	71,  // 136: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 137: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	71,  // 138: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 139: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 140: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	72,  // 141: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	74,  // 142: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	75,  // 143: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	73,  // 144: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	77,  // 145: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	102, // 146: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	102, // 60: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
+	103, // 61: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 62: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	32,  // 63: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 64: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 65: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	103, // 66: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	104, // 67: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	23,  // 68: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	86,  // 69: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 70: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	16,  // 71: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
+	105, // 72: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	106, // 73: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	19,  // 74: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
+	18,  // 75: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
+	23,  // 76: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
+	0,   // 77: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	24,  // 78: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
+	0,   // 79: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
+	107, // 80: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	103, // 81: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	103, // 82: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	32,  // 83: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	31,  // 84: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	32,  // 85: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 86: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	37,  // 87: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	108, // 88: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 89: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	23,  // 90: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	39,  // 91: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	37,  // 92: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	109, // 93: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	110, // 94: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	103, // 95: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	103, // 96: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	43,  // 97: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	103, // 98: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	103, // 99: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	50,  // 100: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	32,  // 101: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	31,  // 102: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	52,  // 103: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 104: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	54,  // 105: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	57,  // 106: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	58,  // 107: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	59,  // 108: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	76,  // 109: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	111, // 110: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	103, // 111: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	104, // 112: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	107, // 113: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 114: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	55,  // 115: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 116: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 117: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	112, // 118: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
+	56,  // 119: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	103, // 120: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	104, // 121: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	103, // 122: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 123: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	56,  // 124: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	52,  // 125: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 126: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	62,  // 127: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	61,  // 128: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	48,  // 129: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	113, // 130: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 131: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 132: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	103, // 133: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	68,  // 134: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	67,  // 135: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 136: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 137: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	71,  // 138: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 139: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	71,  // 140: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 141: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 142: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	72,  // 143: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	74,  // 144: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	75,  // 145: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	73,  // 146: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	77,  // 147: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	103, // 148: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	149, // [149:149] is the sub-list for method output_type
+	149, // [149:149] is the sub-list for method input_type
+	149, // [149:149] is the sub-list for extension type_name
+	149, // [149:149] is the sub-list for extension extendee
+	0,   // [0:149] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

@@ -56,7 +56,7 @@ func addOrigin(p *packet.Publish, m *shoalpb.Message) {
 		{Key: history.TimeProperty, Value: time.UnixMicro(int64(m.ReceivedUs)).UTC().Format("2006-01-02T15:04:05.000000Z")},
 		{Key: history.OffsetProperty, Value: strconv.FormatUint(m.History.Offset, 10)},
 	}}
-	if m.History.Prefix == "" {
+	if m.History.Prefix == "" && !m.History.Replayed { // a replay must not rename the publisher's own "ts"
 		origin.UserProperties = append(origin.UserProperties, packet.UserProperty{Key: history.StreamTime, Value: strconv.FormatUint(m.ReceivedUs, 10)})
 	}
 	p.Forward = origin.AppendForward(appendRenamed(make([]byte, 0, len(m.Properties)+128), m.Properties, origin.UserProperties))

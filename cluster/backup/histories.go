@@ -40,10 +40,10 @@ func joinReaders(cursors []*shoalpb.HistoryCursor) *shoalpb.HistoryReaders {
 // readersOf returns the readers of a shard. Cursors only move forward, so those in a later copy need no earlier records.
 func readersOf(g *raftgroup.Replica) *shoalpb.HistoryReaders {
 	var readers []shard.Reader
-	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { readers = m.AllReaders(m.Clock()) })
-	cursors := make([]*shoalpb.HistoryCursor, len(readers))
-	for i, r := range readers {
-		cursors[i] = r.Subscription.History
+	var cursors []*shoalpb.HistoryCursor
+	leader.Replica{Replica: g}.Read(func(m *leader.Machine) { readers, cursors = m.AllReaders(m.Clock()), m.HistoryReplayCursors() })
+	for _, r := range readers {
+		cursors = append(cursors, r.Subscription.History)
 	}
 	return joinReaders(cursors)
 }

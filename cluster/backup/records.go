@@ -364,6 +364,7 @@ func (x *recorder) session(k, v []byte) error {
 	s := &shoalpb.LoadSession{
 		Client: client, Payer: row.Payer, HasUser: row.HasUser, ExpiryS: row.ExpiryS, Will: row.Will, Subscriptions: row.Subscriptions,
 		NextSeq: row.NextSeq, SentHi: row.SentHi, Limits: row.Limits, Received: openExchanges(row.Received), Connector: row.Connector,
+		HistoryReplay: row.HistoryReplay,
 	}
 	for _, r := range row.Replays {
 		s.Replays = append(s.Replays, r.Subscription.GetFilter())

@@ -8,6 +8,7 @@ type Features struct {
 	Reserves    bool // a connector may change the reserve of its queue while it runs
 	Applies     bool // users, groups, histories and connectors say which apply manages them, and the directory keeps limits
 	Tenants     bool // the directory keeps tenants
+	Replays     bool // an operator may replay a range of a history into a session
 }
 
 // FeaturesOf returns the features of a format.
@@ -18,5 +19,6 @@ func FeaturesOf(format uint32) Features {
 		Reserves:    format >= FormatShortages,
 		Tenants:     format >= FormatShortages,
 		Applies:     format >= FormatShortages,
+		Replays:     format >= FormatShortages,
 	}
 }

@@ -108,8 +108,11 @@ func (w *Wire) mayReceive(m *shoalpb.Message) bool {
 // mayReadHistoryOf reports whether the client may read the history from which a message comes. That holds for a message
 // from none. There must be Permissions.
 func (w *Wire) mayReadHistoryOf(m *shoalpb.Message) bool {
-	return m.History == nil || w.Permissions.Receive(history.Topic(m.History.Name))
+	return !isReadByClient(m) || w.Permissions.Receive(history.Topic(m.History.Name))
 }
+
+// isReadByClient reports whether a message comes from a history because the client has asked for it, and not an operator.
+func isReadByClient(m *shoalpb.Message) bool { return m.History != nil && !m.History.Replayed }
 
 // isTooLarge reports whether a packet of this size is too large for the client. Size 0 stands
 // for a packet that cannot be encoded ([MQTT-3.1.2-24]).

@@ -27,7 +27,7 @@ type readable struct {
 }
 
 func (r *readable) setMessage(m *shoalpb.Message) {
-	if r.topic = strings.Clone(m.Topic); m.History != nil {
+	if r.topic = strings.Clone(m.Topic); isReadByClient(m) {
 		r.topic += "\x00" + m.History.Name
 	}
 }
@@ -66,7 +66,7 @@ func (t *Turn) awaitsAnswer(d *session.Delivery) bool {
 		return false
 	}
 	m, qos := d.Message, packet.QoS(d.QoS)
-	return p.AwaitsAnswer(m.Topic, qos, t.env.Now) || m.History != nil && p.AwaitsAnswer(history.Topic(m.History.Name), qos, t.env.Now)
+	return p.AwaitsAnswer(m.Topic, qos, t.env.Now) || isReadByClient(m) && p.AwaitsAnswer(history.Topic(m.History.Name), qos, t.env.Now)
 }
 
 // judgeQueued decides whether the next message of the queue is sent, waits, or neither.

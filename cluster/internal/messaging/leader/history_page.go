@@ -192,7 +192,7 @@ func (l *Leads) Follow(ctx context.Context, client string, r shard.Reader) (*sho
 		reply.Next = req.Cursor
 	}
 	for _, m := range reply.GetMessages() {
-		m.History.Allowed = allows(r.Subscription.ReceiveRules, m.Topic)
+		m.History.Allowed, m.History.Replayed = allows(r.Subscription.ReceiveRules, m.Topic), r.IsReplay
 	}
 	return reply, err
 }

@@ -180,7 +180,7 @@ func (h *historyReaders) readPage(ctx context.Context, client string, r shard.Re
 		return
 	}
 	err = h.shard.commit(ctx, &shoalpb.Proposal{HistoryPage: page})
-	if err == nil {
+	if err == nil && !r.IsReplay {
 		noteOvertaken(h.shard.config.Events, client, r.Subscription.Filter, next.Missed-from.Missed)
 	}
 	if reply.AtEnd || err != nil {

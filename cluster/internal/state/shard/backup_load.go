@@ -199,6 +199,9 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	for _, want := range c.Subscriptions {
 		m.restoreSubscription(s, want)
 	}
+	if c.HistoryReplay != nil {
+		s.ensureExtra().historyReplay = c.HistoryReplay
+	}
 	for _, x := range c.Received {
 		r := newExchange(s, 0, x.Id, x.Hash)
 		r.refused = x.Refused

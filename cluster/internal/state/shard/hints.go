@@ -88,7 +88,7 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	if x.Unknown || x.Share != "" {
 		m.noteShareBacklog(s, x)
 	}
-	if m.eff != nil && len(s.readers()) > 0 && s.attached() {
+	if m.eff != nil && s.readsHistories() && s.attached() {
 		m.eff.Reading = append(m.eff.Reading, s.client)
 	}
 }

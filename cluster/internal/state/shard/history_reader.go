@@ -143,30 +143,27 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	if s == nil || c.Abandoned {
 		return
 	}
+	if c.Filter == historyReplayFilter {
+		m.applyHistoryReplayPage(s, c)
+		return
+	}
 	i, has := s.findReader(c.Filter)
 	if !has || !proto.Equal(s.extra.readers[i].History, c.From) {
 		return
 	}
 	m.touch(s)
-	r, done := proto.CloneOf(s.extra.readers[i]), c.Done
-	r.History = c.Next
+	r, done := proto.CloneOf(s.extra.readers[i]), false
 	var from *queue.Origin
 	if r.Identifier != 0 {
 		from = &queue.Origin{IDs: []uint32{r.Identifier}}
 	}
-	messages, bytes, _ := m.queues.ReaderRoom(m.handle(s))
-	for n, message := range c.Messages {
-		if n >= messages || bytes <= 0 {
-			r.History = proto.CloneOf(c.Next)
-			r.History.Offset, done = message.History.Offset, false
-			break
-		}
+	r.History, done = m.takePage(s, c, func(message *shoalpb.Message) (entries, bytes int) {
 		if s.takeOverlap(message) {
-			continue
+			return 1, 0
 		}
 		m.forceEntry(s, backlog.Entry{Message: message, From: from, Flag: queue.Flag(r.Qos), HeadOnly: true})
-		bytes -= body.ContentBytes(message)
-	}
+		return 1, body.ContentBytes(message)
+	})
 	m.lose(s.client, backlog.Loss{Reason: loss.Overtaken, Count: c.Next.Missed - c.From.Missed})
 	if s.extra.readers[i] = r; done {
 		m.removeReader(s, c.Filter)
@@ -176,6 +173,22 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	}
 }
 
+// takePage offers the messages of a page to take, which returns how much room each has used, until s has no more. It returns the
+// cursor behind them, and whether that has reached its end.
+func (m *machine) takePage(s *session, c *shoalpb.HistoryPage, take func(*shoalpb.Message) (entries, bytes int)) (next *shoalpb.HistoryCursor, done bool) {
+	entriesLeft, bytesLeft, _ := m.queues.ReaderRoom(m.handle(s))
+	for _, message := range c.Messages {
+		if entriesLeft <= 0 || bytesLeft <= 0 {
+			next = proto.CloneOf(c.Next)
+			next.Offset = message.History.Offset
+			return next, false
+		}
+		entries, bytes := take(message)
+		entriesLeft, bytesLeft = entriesLeft-entries, bytesLeft-bytes
+	}
+	return c.Next, c.Done
+}
+
 // Reader is a subscription to a history at one moment.
 type Reader struct {
 	// Subscription is read only.
@@ -183,6 +196,7 @@ type Reader struct {
 	// Messages and Bytes are the room in its queue. Messages is 0 if it has to wait.
 	Messages, Bytes int
 	IsConnector     bool
+	IsReplay        bool
 	Client          string
 	// Pins: a shortage stops the history's publishers rather than overtake it. AwayMs is how long its client has been offline. Only
 	// AllReaders sets them.
@@ -200,15 +214,19 @@ func (m *machine) Readers(client string) (list []Reader) {
 	for i, sub := range s.readers() {
 		list = append(list, Reader{Subscription: sub, Messages: messages * boolToInt(low && s.hasTurn(i)), Bytes: bytes, IsConnector: s.connector() != nil, Client: client})
 	}
+	if s.runsHistoryReplay() { // it waits for a client that has just unsubscribed from everything
+		list = append(list, Reader{Subscription: s.replayReader(), Messages: messages * boolToInt(low && len(s.subs) > 0), Bytes: bytes, IsReplay: true, Client: client})
+	}
 	return list
 }
 
-// ReadingClients returns the connected clients with readers, in no order.
+// ReadingClients returns the connected clients with readers or a replay of a history.
 func (m *machine) ReadingClients() (clients []string) {
-	for s := range m.histories.readers {
-		if s.attached() {
+	m.sessions.withOwner.From("", func(s *session) bool {
+		if s.attached() && s.readsHistories() {
 			clients = append(clients, s.client)
 		}
-	}
+		return true
+	})
 	return clients
 }

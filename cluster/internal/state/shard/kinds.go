@@ -78,6 +78,7 @@ var commandKinds = stream.NewKinds(
 	nodeCommand("end_offline", (*shoalpb.Command).GetEndOffline, check.EndOffline, (*machine).applyEndOffline),
 	nodeCommand("set_queue_limits", (*shoalpb.Command).GetSetQueueLimits, check.SetQueueLimits, (*machine).applySetQueueLimits),
 	nodeCommand("history", (*shoalpb.Command).GetHistory, check.History, (*machine).applyHistory),
+	nodeCommand("history_replay", (*shoalpb.Command).GetHistoryReplay, check.HistoryReplayCommand, (*machine).applyHistoryReplay),
 )
 
 // newProposalKind returns the table row for a kind whose proposer gets no result.

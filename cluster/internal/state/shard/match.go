@@ -105,6 +105,11 @@ func (mt *matcher) match(tree *topic.Trie[*filter], message *shoalpb.Message, se
 			mt.add(sub, message, separate)
 		}
 	}
+	return mt.finish()
+}
+
+// finish returns the copies for the subscriptions that were added.
+func (mt *matcher) finish() []match {
 	if len(mt.filters) > 1 {
 		mt.resolveOverlaps()
 		for i := range mt.found {

@@ -151,7 +151,7 @@ func (m *machine) Session(q *shoalpb.SessionsRequest, now uint64) *shoalpb.Sessi
 	if i.Limits = limits.Row(); s.connector() == nil { // a connector has no user
 		i.Payer = m.userHashOf(s)
 	}
-	if q.Subscriptions {
+	if i.HistoryReplay = s.historyReplay(); q.Subscriptions {
 		i.List = s.subscriptionsWith(q.Filter)
 	}
 	return i

@@ -84,7 +84,7 @@ func (m *machine) Holdings(after string, now uint64, yield func(capacity.Holding
 			for _, y := range h.holdings() {
 				yield(y)
 			}
-		} else if x := m.tailedOf(s); x.Len() > 0 && (len(s.readers()) == 0 || !x.IsReadAhead()) { // a copy must push nothing out
+		} else if x := m.tailedOf(s); x.Len() > 0 && (!s.readsHistories() || !x.IsReadAhead()) { // a copy must push nothing out
 			y, visited := m.queues.Holding(x)
 			y.Client, y.User, y.AwayMs, y.AgeMs = s.client, m.userOf(s, x.Role), x.AwayMs(now), x.OldestMs(now)
 			yield(y)

@@ -79,6 +79,8 @@ type extra struct {
 	connector *shoalpb.ConnectorState // nil for a client's session
 	history   *history                // nil unless it is that of a history
 	readers   []*shoalpb.Subscription // its subscriptions to histories, ascending by filter
+	// historyReplay is the latest one, or nil. It is immutable: a change replaces it.
+	historyReplay *shoalpb.HistoryReplay
 }
 
 // former is a connection that lost its session, but may still have commands in transit:

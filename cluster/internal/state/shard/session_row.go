@@ -49,7 +49,7 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq, row.Values = x.will, x.willConn, x.restoredSeq, x.values
 	row.Dropped, row.Connector, row.History = x.dropped, x.connector, x.history.row()
-	row.Subscriptions = append(row.Subscriptions, x.readers...)
+	row.Subscriptions, row.HistoryReplay = append(row.Subscriptions, x.readers...), x.historyReplay
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
 	}
@@ -109,7 +109,7 @@ func (r *restorer) sessionRow(k, v []byte) error {
 // extra restores the parts of the state that few sessions have.
 func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	m, x := r.m, s.ensureExtra()
-	x.connector = row.Connector
+	x.connector, x.historyReplay = row.Connector, row.HistoryReplay
 	m.setWill(s, row.Will)
 	x.willConn, x.dropped, x.restoredSeq, x.values = row.WillConn, row.Dropped, row.RestoredSeq, row.Values
 	for _, o := range row.Former {

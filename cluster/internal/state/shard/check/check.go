@@ -177,7 +177,8 @@ func checkArrivingSession(data []byte) error {
 	if len(row.Queue) > 0 || row.QueueRows > 0 || len(row.Wills) > 0 || row.Conn != 0 && row.Node == "" {
 		return fmt.Errorf("session of client %q has a queue, pending Wills or an owner without a node: %w", row.Client, ErrValue)
 	}
-	return errors.Join(checkClient(row.Client), checkNumber(row.NextSeq), checkNumber(row.SentHi), Subscribe(&shoalpb.Subscribe{Subscriptions: row.Subscriptions}))
+	return errors.Join(checkClient(row.Client), checkNumber(row.NextSeq), checkNumber(row.SentHi),
+		checkHistoryReplay(row.HistoryReplay), Subscribe(&shoalpb.Subscribe{Subscriptions: row.Subscriptions}))
 }
 
 func checkLoadSession(s *shoalpb.LoadSession) error {
@@ -192,7 +193,7 @@ func checkLoadSession(s *shoalpb.LoadSession) error {
 		}
 	}
 	return errors.Join(checkClient(s.Client), checkNumber(s.NextSeq), checkNumber(s.SentHi), checkLimits(s.Limits), checkWaiting(s.Waiting),
-		Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
+		checkHistoryReplay(s.HistoryReplay), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
 }
 
 func checkWaiting(list []*shoalpb.WaitingCopy) error {

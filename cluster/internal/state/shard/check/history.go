@@ -50,6 +50,25 @@ func HistoryPage(p *shoalpb.HistoryPage) error {
 	return checkCursor(p.Next)
 }
 
+// HistoryReplayCommand returns an error if a shoalpb.HistoryReplayCommand is invalid.
+func HistoryReplayCommand(c *shoalpb.HistoryReplayCommand) error {
+	if c.Cursor != nil && c.Cursor.End == nil {
+		return errIncomplete
+	}
+	return errors.Join(Known(c), checkClient(c.Client), checkCursor(c.Cursor))
+}
+
+// checkHistoryReplay accepts a nil replay.
+func checkHistoryReplay(r *shoalpb.HistoryReplay) error {
+	if r == nil {
+		return nil
+	}
+	if r.Cursor == nil || r.Cursor.End == nil {
+		return errIncomplete
+	}
+	return errors.Join(Known(r), checkCursor(r.Cursor))
+}
+
 // checkCursor accepts a nil cursor.
 func checkCursor(c *shoalpb.HistoryCursor) error {
 	if c == nil {
