@@ -65,7 +65,7 @@ func (r *request) logChange(err error, args ...any) {
 }
 
 // endpoints is the whole API.
-var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, tenantEndpoints, historyEndpoints, definitionEndpoints, []endpoint{
+var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, tenantEndpoints, historyEndpoints, replayEndpoints, definitionEndpoints, []endpoint{
 	get("/api/v1/openapi.json", openAPIDocument).forAllLogins(),
 	get("/api/v1/status", func(r *request) (report.Status, error) { return r.backend.Cluster.Status(), nil }),
 	get("/api/v1/digest", func(r *request) ([]report.GroupDigest, error) { return r.backend.Cluster.Digests(), nil }).withRole(Operate),

@@ -16,6 +16,7 @@ import (
 
 // Histories defines and queries the histories of the cluster. The methods of histories.Service say what each does.
 type Histories interface {
+	Replays
 	List(context.Context) (report.Page[histories.Status], error)
 	Status(ctx context.Context, name string) (histories.Status, error)
 	ListInTenant(context.Context, *topic.Namespace) (report.Page[histories.Status], error)
@@ -47,7 +48,12 @@ func withHistory[T any](r *request, name string, f func(Histories) (T, error)) (
 	if name == "" {
 		return answer, &Refusal{http.StatusBadRequest, "name: is missing; want that of a history"}
 	}
-	switch answer, err = f(r.backend.Histories); {
+	answer, err = f(r.backend.Histories)
+	return answer, historyRefusal(err)
+}
+
+func historyRefusal(err error) error {
+	switch {
 	case errors.As(err, new(histories.Invalid)):
 		err = &Refusal{http.StatusBadRequest, err.Error()}
 	case errors.As(err, new(histories.NotFound)):
@@ -55,7 +61,7 @@ func withHistory[T any](r *request, name string, f func(Histories) (T, error)) (
 	case errors.As(err, new(histories.Conflict)):
 		err = &Refusal{http.StatusConflict, err.Error()}
 	}
-	return answer, err
+	return err
 }
 
 func listHistories(r *request) (report.Page[histories.Status], error) {

@@ -52,6 +52,8 @@ var schemaNames = map[reflect.Type]string{
 	reflect.TypeFor[histories.PreviewRow]():             "HistoryPreviewRow",
 	reflect.TypeFor[definition.TopicKeys]():             "HistoryTopicKeys",
 	reflect.TypeFor[histories.Removal]():                "HistoryRemoval",
+	reflect.TypeFor[histories.Replay]():                 "HistoryReplay",
+	reflect.TypeFor[histories.ReplayRequest]():          "HistoryReplayRequest",
 	reflect.TypeFor[histories.Source]():                 "HistorySource",
 	reflect.TypeFor[histories.Stats]():                  "HistoryStats",
 	reflect.TypeFor[histories.Status]():                 "History",

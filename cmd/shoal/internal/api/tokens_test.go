@@ -186,6 +186,10 @@ func validRequest(e *endpoint) (path, body string) {
 	switch {
 	case e.path == "/api/v1/publish":
 		body = `{"topic": "a"}`
+	case e.path == "/api/v1/history/replay" && e.body != nil:
+		body = `{"name": "a", "client": "a", "since": "2026-12-24T06:00:00Z"}`
+	case e.path == "/api/v1/history/replay/cancel":
+		body = `{"client": "a"}`
 	case (strings.HasPrefix(e.path, "/api/v1/histor") || strings.HasPrefix(e.path, "/api/v1/tenant")) && e.body != nil:
 		body = `{"name": "a"}`
 	case e.path == "/api/v1/connector/rewind":

@@ -182,7 +182,7 @@ func TestAnswersAreAsDescribed(t *testing.T) {
 		client.askDevices(a)
 		client.askLogins()
 		client.ask(200, "POST", "/api/v1/retained/previews", `{"topics": ["site/1", "site/2"]}`, nil)
-		client.askHistories()
+		client.askHistories(a)
 		client.askDefinitions()
 		client.askApply()
 		client.askConnectors(a, b, c)

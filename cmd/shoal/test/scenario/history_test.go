@@ -511,7 +511,7 @@ func TestHistoryQueries(t *testing.T) {
 }
 
 // askHistories tries the API for histories.
-func (d *described) askHistories() {
+func (d *described) askHistories(p *node) {
 	d.t.Helper()
 	d.ask(200, "POST", "/api/v1/histories", `{"name": "h", "topics": ["kept/#"], "max_age_seconds": 3600}`, nil)
 	d.ask(409, "POST", "/api/v1/histories", `{"name": "h", "topics": ["other"]}`, nil)
@@ -522,6 +522,7 @@ func (d *described) askHistories() {
 	d.ask(200, "POST", "/api/v1/history/change", `{"name": "h", "max_age_seconds": 0}`, nil)
 	d.ask(200, "POST", "/api/v1/history/preview", `{"name": "h", "for": "kept/+", "device": ["id+ch"]}`, nil)
 	d.ask(400, "POST", "/api/v1/history/preview", `{"name": "h", "device": ["a..b"]}`, nil)
+	d.askReplays(p)
 	var all report.Page[histories.Status]
 	if d.ask(200, "GET", "/api/v1/histories", "", &all); len(all.Items) != 1 || all.Items[0].Messages != 1 || all.Items[0].MaxAgeSeconds != 0 {
 		d.t.Errorf("histories: %+v", all)

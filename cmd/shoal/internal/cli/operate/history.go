@@ -27,7 +27,7 @@ func historyCommand() *cobra.Command {
 	return commandGroup("history", "Keep the messages of some topics, and read them later",
 		historyAddCommand(),
 		apiCommand("list", "List the histories, with their sizes and retention", (*apiClient).histories, writeHistories),
-		historyShowCommand(), historyChangeCommand(), historyRemoveCommand(), historyReadCommand(), historyStatsCommand())
+		historyShowCommand(), historyChangeCommand(), historyRemoveCommand(), historyReadCommand(), historyStatsCommand(), historyReplayCommand())
 }
 
 // definitionFlags adds the flags of add and change. The result reads those that are set.

@@ -16,7 +16,7 @@ var commandsInTenant = []string{
 	"client list", "client show", "client forget", "client ended", "client kick", "client ban",
 	"session list", "session show", "session limit", "session delete", "subscription list",
 	"queue show", "queue cut", "queue skip", "retained list", "retained show", "retained delete",
-	"ban add", "ban remove", "rule check", "history read", "history stats", "readings", "explain", "trace",
+	"ban add", "ban remove", "rule check", "history read", "history stats", "history replay", "readings", "explain", "trace",
 }
 
 // selectsNames is the annotation of that flag. Other commands have a --tenant that means something else.

@@ -11,7 +11,8 @@ import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
 import { SomeReadings } from "./some_readings.tsx";
 import { ofLimit, timeLeft } from "./queue.ts";
-import { may } from "./role.ts";
+import { Replay } from "./replay.tsx";
+import { may, ownTenant } from "./role.ts";
 import { notes } from "./text.tsx";
 
 const overflows = {
@@ -54,6 +55,7 @@ export function Client({ route, health }) {
       </div>
       {gone && <><h2>Session</h2><p class="muted" role="status">This client has no session{s && " any more"}.</p></>}
       {session && <Session session={session} at={at} />}
+      {session?.durable && !ownTenant() && <Replay key={"replay " + client} client={client} />}
       {session?.durable && may("read") && <Queue key={client} of={{ client }} />}
       {asked === "forget" && (
         <Confirm title="Forget this device?" action="Forget" danger close={close} run={() => remove("devices", { client })}>

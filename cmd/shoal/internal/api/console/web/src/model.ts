@@ -59,6 +59,7 @@ export interface Api {
     "topic/messages": TopicMessages;
     histories: HistoryPage;
     history: History;
+    "history/replay": HistoryReplay;
     "history/messages": HistoryMessages;
     "history/stats": HistoryStats;
     readings: ReadingList;
@@ -134,6 +135,8 @@ export interface Api {
     "history/change": History;
     "history/preview": HistoryPreview;
     "history/remove": History;
+    "history/replay": HistoryReplay;
+    "history/replay/cancel": HistoryReplay;
     "sessions/limit": SessionsLimited;
     "queue/cut": QueueRemoval;
     "queue/skip": QueueRemoval;
@@ -226,6 +229,8 @@ export interface Api {
     HistoryPreview: HistoryPreview;
     HistoryPreviewRow: HistoryPreviewRow;
     HistoryRemoval: HistoryRemoval;
+    HistoryReplay: HistoryReplay;
+    HistoryReplayRequest: HistoryReplayRequest;
     HistorySource: HistorySource;
     HistoryStats: HistoryStats;
     HistoryTopicKeys: HistoryTopicKeys;
@@ -281,6 +286,7 @@ export interface Api {
     ReadingWindow: ReadingWindow;
     Register: Register;
     Repair: Repair;
+    ReplayCancellation: ReplayCancellation;
     Replica: Replica;
     Restore: Restore;
     Restored: Restored;
@@ -833,6 +839,21 @@ export interface HistoryTopicKeys {
 export interface HistorySource {
   name: string;
   percent: number;
+}
+export interface HistoryReplay {
+  client: string;
+  state: "none" | "waiting" | "running" | "done" | "cancelled";
+  history?: string;
+  topics?: string[];
+  since?: string;
+  until?: string;
+  started?: string;
+  reached?: string;
+  queued: number;
+  unmatched: number;
+  missed: number;
+  remaining?: number;
+  queue_length: number;
 }
 export interface HistoryMessages {
   items: HistoryMessage[];
@@ -1597,6 +1618,13 @@ export interface HistoryRemoval {
   name: string;
   force?: boolean;
 }
+export interface HistoryReplayRequest {
+  name: string;
+  client: string;
+  topics?: string[];
+  since: string;
+  until?: string;
+}
 export interface Import {
   users: UserRecord[];
   update?: boolean;
@@ -1709,6 +1737,9 @@ export interface QueueSelection {
   client?: string;
   connector?: string;
   dry_run?: boolean;
+}
+export interface ReplayCancellation {
+  client: string;
 }
 export interface Restore {
   shard: number;
