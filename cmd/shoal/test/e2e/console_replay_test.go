@@ -40,7 +40,7 @@ func TestConsoleReplaysAHistory(t *testing.T) {
 	p.fill("Topic Filters, with commas", "plant/press, plant/oven")
 	p.click("Start replay")
 	p.shows(".replay", "until the client is connected")
-	p.shows(".replay", "plant, plant/press, plant/oven")
+	p.shows(".replay", "plant/press, plant/oven")
 	p.shows(".replay", "at most 3")
 	p.look("a replay that waits")
 	p.click("Cancel replay…")

@@ -45,7 +45,8 @@ function Progress({ of: r }: { of: HistoryReplay }): VNode {
       <dl class="facts">
         <dt>State</dt>
         <dd><Badge tone={r.state === "done" ? "good" : ""}>{r.state}</Badge>{r.state === "waiting" && " until the client is connected and has subscribed"}</dd>
-        <dt>History</dt><dd>{r.history}{r.topics && `, ${visible(r.topics.join(", "))}`}</dd>
+        <dt>History</dt><dd>{r.history}</dd>
+        {r.topics && <><dt>Topic Filters</dt><dd class="id">{visible(r.topics.join(", "))}</dd></>}
         <dt>Range</dt><dd>{time(r.since)} to {time(r.until)}</dd>
         <dt>Queued</dt><dd>{plural(r.queued, "message")}{r.reached && `, up to ${time(r.reached)}`}</dd>
         {r.unmatched > 0 && <><dt>Not subscribed to</dt><dd>{plural(r.unmatched, "message")}</dd></>}
