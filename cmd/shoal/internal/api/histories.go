@@ -38,7 +38,7 @@ var historyEndpoints = []endpoint{
 	post("/api/v1/history/remove", removeHistory),
 	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter").forTenants(),
 	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "device", "interval", "cursor").withRole(Read).withMany("filter").forTenants(),
-	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first", "monitor", "group_level", "exclude", "max_age", "window")...).
+	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first", "monitor", "group_level", "exclude", "max_age", "window", "count")...).
 		withRole(Read).withMany("field", "exclude").forTenants(),
 	get("/api/v1/readings/view", func(r *request) (readingsView, error) { return readingsView{r.backend.ReadingsView}, nil }).forTenants(),
 }

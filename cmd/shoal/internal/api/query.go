@@ -87,6 +87,7 @@ type Query struct {
 	groupLevel    int
 	maxFieldAge   time.Duration
 	window        time.Duration
+	isWindowAuto  bool
 	// count is that of devices.Query.
 	count bool
 	// withReadings asks for the readings of each payload.
@@ -183,7 +184,7 @@ var parameters = map[string]func(q *Query, v string) error{
 		return nil
 	},
 	"window": func(q *Query, v string) (err error) {
-		q.window, err = readings.ParseWindow(v)
+		q.window, q.isWindowAuto, err = readings.ParseWindow(v)
 		return err
 	},
 	"monitor":         boolParam(func(q *Query) *bool { return &q.isMonitor }),

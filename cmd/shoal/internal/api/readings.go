@@ -26,6 +26,13 @@ func listReadings(r *request) (readings.List, error) {
 	if q.order.ProblemsFirst = q.problemsFirst; q.Cursor != "" && q.order != (readings.Order{}) {
 		return readings.List{}, &Refusal{http.StatusBadRequest, "cursor: is only for the order topic, without problems_first"}
 	}
+	values := r.URL.Query()
+	if query.NoCount = values.Get("count") != "" && !q.count; query.NoCount && q.order != (readings.Order{}) {
+		return readings.List{}, &Refusal{http.StatusBadRequest, "count: false is only for the order topic, without problems_first"}
+	}
+	if values.Get("window") == "" {
+		query.Window, query.IsWindowAuto = readings.DefaultWindow, true
+	}
 	query.Limits, _ = readings.ParseLimits(q.limits) // nil for none: parseQuery has checked it
 	query.Search, query.Client, query.StaleAfter, query.Only = q.Search, q.Client, q.SilentFor, q.only
 	query.Order, query.Limit, query.After, query.Follow, query.NoTrends = q.order, q.Limit, q.Cursor, q.isMonitor, q.isMonitor
@@ -54,8 +61,8 @@ func describeRows(rows []readings.Row, d Devices) {
 func readingsQueryOf(r *request) (readings.Query, error) {
 	values := r.URL.Query()
 	q := readings.Query{
-		Filter: r.query.Filter, GroupLevel: r.query.groupLevel, MaxAge: r.query.maxFieldAge, Window: r.query.window, Fields: values["field"],
-		Exclude: slices.DeleteFunc(values["exclude"], func(filter string) bool { return filter == "" }),
+		Filter: r.query.Filter, GroupLevel: r.query.groupLevel, MaxAge: r.query.maxFieldAge, Window: r.query.window, IsWindowAuto: r.query.isWindowAuto,
+		Fields: values["field"], Exclude: slices.DeleteFunc(values["exclude"], func(filter string) bool { return filter == "" }),
 	}
 	if len(q.Fields) > readings.MaxFields {
 		return q, &Refusal{http.StatusBadRequest, fmt.Sprintf("field: want at most %d", readings.MaxFields)}

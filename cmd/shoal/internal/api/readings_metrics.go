@@ -28,7 +28,7 @@ const (
 	sampleBytes = 70
 	// maxScrapes is how many scrapes a node holds in memory at a time: those of a pair of Prometheus servers. Others wait.
 	maxScrapes = 2
-	// scrapePageRows is large, because each page is a pass over the leader's index.
+	// scrapePageRows is large, because at a leader of 0.8.0 each page is a pass over the index.
 	scrapePageRows = 20_000
 	// scrapeTimeout is Prometheus' default. A shorter one comes in a header.
 	scrapeTimeout = 10 * time.Second
@@ -90,7 +90,7 @@ func (s *Server) sendReadingMetrics(w http.ResponseWriter, r *request) {
 // scrapeQueryOf takes the named fields for those with thresholds. The numbers are in Prometheus' rules.
 func scrapeQueryOf(r *request) (readings.Query, error) {
 	q, err := readingsQueryOf(r)
-	if q.Limit, q.NoTrends, q.Follow = scrapePageRows, true, true; err != nil || q.MaxAge == 0 && q.Window == 0 {
+	if q.Limit, q.NoTrends, q.Follow, q.NoCount = scrapePageRows, true, true, true; err != nil || q.MaxAge == 0 && q.Window == 0 {
 		return q, err
 	}
 	if len(q.Fields) == 0 {

@@ -68,7 +68,7 @@ func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, *
 	if err != nil || i == nil || definition.InTenant(i, q.Namespace) == nil {
 		return nil, nil, cmp.Or(err, notFound(q.Name))
 	}
-	keys, err := payload.ParseKeys(i.State.Definition.Keys)
+	keys, err := s.keysOf(ctx, q, i)
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the keys of history %s: %w", q.Name, err)
 	}

@@ -16,6 +16,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
@@ -53,6 +54,7 @@ type Service struct {
 	// turns bounds the queries that run at once, and so their memory and processor time.
 	turns  chan struct{}
 	births *births
+	listed atomic.Pointer[listed] // see keysOf
 }
 
 // New returns the service of a node whose configuration declares some histories. They are added by Run.

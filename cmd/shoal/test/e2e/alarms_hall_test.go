@@ -76,8 +76,9 @@ var hallMachines = []hallMachine{
 	},
 }
 
-// TestHallAlarms follows docs/reference/alarms.md without a window, in a hall with each shape of topics and payloads. While that is healthy there is no
-// alarm. Then each machine gets a fault, and the page, its command and Prometheus each report every fault once.
+// TestHallAlarms follows docs/reference/alarms.md in a hall with each shape of topics and payloads. While that is healthy there is no alarm,
+// with the default window and without one. Then each machine gets a fault, and without a window the page, its command and Prometheus
+// each report every fault once.
 //
 //test:long
 func TestHallAlarms(t *testing.T) {
@@ -94,7 +95,7 @@ func TestHallAlarms(t *testing.T) {
 	// These are the manual's steps for a retired machine, and for further fields.
 	short, fields := silence.String(), []string{"oil.Value", "Payload.T", "Messages[1].Payload.T", "Messages[2].Payload.T", "[air].v"}
 	prometheus := startPrometheus(t, c, 0, "600s", short, `"plant/+/status"`, `"plant/+/status", "plant/oven-9/#"`, "[temp]", `[temp, "`+strings.Join(fields, `", "`)+`"]`)
-	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# exits with 3`), "10m", short, " --window 5m", "")) + ` --exclude 'plant/oven-9/#'`
+	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# exits with 3`), "10m", short)) + ` --exclude 'plant/oven-9/#'`
 	limits := `"temp":{"max":80}`
 	for _, field := range fields {
 		recipe += fmt.Sprintf(" --max '%s=80'", field)
@@ -103,14 +104,15 @@ func TestHallAlarms(t *testing.T) {
 	p := openConsole(t, n.http)
 	p.fill("Token of the HTTP API", readToken)
 	p.click("Log in")
-	p.visit("#/readings?" + url.Values{
+	view := url.Values{
 		"filter": {"plant/#"}, "group_level": {"2"}, "exclude": {"plant/+/status", "plant/oven-9/#"}, "max_age": {short}, "stale": {short},
 		"limits": {"{" + limits + "}"},
-	}.Encode())
+	}
+	p.visit("#/readings?" + view.Encode())
 	p.shows(".counts", fmt.Sprint(len(hallMachines)+1, " rows")) // the gateway has two
 	expect := func(want ...string) {
 		t.Helper()
-		expectAlerts(prometheus, p, n.http+" "+admin, []string{recipe, strings.Replace(p.text(".command code"), " --window 5m", "", 1)}, want)
+		expectAlerts(prometheus, p, n.http+" "+admin, []string{recipe, p.text(".command code")}, want)
 	}
 
 	prometheus.awaitHealthyTime()
@@ -118,6 +120,12 @@ func TestHallAlarms(t *testing.T) {
 	if !hasStalled.Load() {
 		prometheus.await("count_over_time(" + firingAlerts + "[1h])")
 	}
+
+	view.Set("window", "0")
+	p.visit("#/readings?" + view.Encode())
+	p.shows(".command code", "--window 0")
+	recipe += " --window 0"
+	expect()
 
 	isFaulty.Store(true)
 	var alerts []string

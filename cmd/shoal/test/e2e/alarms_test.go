@@ -62,7 +62,7 @@ func startPrometheus(t *testing.T, c *cluster, window time.Duration, changes ...
 	if window > 0 {
 		file, parameter = "readings-window.yaml", fmt.Sprintf("window: [%v], ", window)
 	}
-	changes = append(changes, "window: [300s], ", parameter, "readings-window.yaml", "readings.yaml")
+	changes = append(changes, "window: [auto], ", parameter, "readings-window.yaml", "readings.yaml")
 	p, dir := &prometheusServer{t, unusedAddr(t)}, t.TempDir()
 	write := func(name string, text []byte) { must(t, os.WriteFile(filepath.Join(dir, name), text, 0o600)) }
 	write("shoal-token", []byte(readToken))

@@ -63,7 +63,7 @@ func checkHallWithWindow(t *testing.T, hasKeys bool) {
 
 	short := silence.String()
 	prometheus := startPrometheus(t, c, silence, "600s", short, `"plant/+/status"`, `"plant/+/status", "plant/oven-9/#"`, "[temp]", `[temp, Payload.T]`)
-	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# exits with 3`), "10m", short, "5m", short)) + ` --exclude 'plant/oven-9/#' --max Payload.T=80`
+	recipe := string(replaceEach(t, alarmsPage(t, `(shoal readings .*?) +# exits with 3`), "10m", short)) + ` --exclude 'plant/oven-9/#' --max Payload.T=80 --window ` + short
 	p := openConsole(t, n.http)
 	p.fill("Token of the HTTP API", readToken)
 	p.click("Log in")

@@ -21,6 +21,10 @@ func TestConsolePicksDeviceAndTime(t *testing.T) {
 	}
 	p := openConsole(t, n.http)
 	p.openReadings("limits", `{"temp":{"max":80}}`)
+	p.shows(".value.alarm", "worst 95 at")
+	p.click("Columns and limits…")
+	p.fill("Window: limits apply to every sample of this time", "0")
+	p.click("Apply")
 	p.shows(".counts", "0 outside limits")
 	p.click("Columns and limits…")
 	p.fill("Window: limits apply to every sample of this time", "10m")

@@ -218,7 +218,8 @@ func TestConsoleCountsSkippedRows(t *testing.T) {
 	gateway.Publish("plant/c/rpm", "1", 1)
 	p := openConsole(t, n.http)
 	p.openReadings("group_level", "2", "limits", `{"temp":{"max":80}}`)
-	p.shows(".reading-page > .notice", "No limit applies to 2 of 3 rows: the fields with limits are missing there. Similar fields are not checked: data.temp.")
+	p.shows(".reading-page > .notice", "No limit applies to 1 of 3 rows: the fields with limits are missing there. Similar fields are not checked: data.temp.")
+	p.shows("tr.unsure", "(missing)")
 	p.openReadings("group_level", "2", "exclude", "plant/b", "limits", `{"temp":{"max":80}}`)
 	p.shows(".skipped", "No limit applies to 1 of 2 rows")
 }

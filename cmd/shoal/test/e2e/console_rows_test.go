@@ -53,7 +53,7 @@ func TestConsoleGroupsTopics(t *testing.T) {
 	p.click("Apply")
 	p.shows(".counts", "1 outside limits")
 	p.shows(".options", "Excluded: plant/hall/oven-9/#, plant/+/+/x")
-	p.shows(".command code", "shoal readings 'plant/hall/#' --group-level 3 --exclude 'plant/hall/oven-9/#' --exclude plant/+/+/x --max temp=80 --window 5m --silent-for 24h")
+	p.shows(".command code", "shoal readings 'plant/hall/#' --group-level 3 --exclude 'plant/hall/oven-9/#' --exclude plant/+/+/x --max temp=80 --silent-for 24h")
 	p.resize(640, 800)
 	p.awaitResult("the lines of a word", `(() => {
 		const text = document.createRange();
@@ -135,7 +135,7 @@ func TestConsoleQuotesItsCommand(t *testing.T) {
 		p.shows(".command", "shoal readings")
 		out, err := exec.Command("bash", "-c", `shoal() { printf '%s\0' "$@"; }; `+p.text(".command code")).Output()
 		must(t, err)
-		flags := []string{"--exclude", text, "--min", text + "=-1.5", "--window", "5m", "--silent-for", "5m"}
+		flags := []string{"--exclude", text, "--min", text + "=-1.5", "--silent-for", "5m"}
 		want := slices.Concat([]string{"readings", text}, flags)
 		if text == "-x" {
 			want = slices.Concat([]string{"readings"}, flags, []string{"--", text})

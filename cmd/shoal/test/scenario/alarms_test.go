@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +45,7 @@ func TestReadingsCommandPassesOnlyWhatItHasChecked(t *testing.T) {
 		c.Publish("t/oven-2", `{"rpm": 1}`, 1)
 		time.Sleep(time.Second / 2)
 
-		expectReadingsOutput(t, p, "t/# --max temp=80", 3, `PROBLEM: 1 of 3 outside limits (t/oven-2 temp = 95); 1 of 3 cannot be checked (t/oven-3 temp = ERR)
+		expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 3, `PROBLEM: 1 of 3 outside limits (t/oven-2 temp = 95); 1 of 3 cannot be checked (t/oven-3 temp = ERR)
 TOPIC     FIELD  VALUE  AGE   MARKS
 t/oven-1  temp   61.5   1m0s  -
 t/oven-2  temp   95     1m0s  outside
@@ -54,7 +55,7 @@ t/oven-3  temp   ERR    1m0s  unchecked
 		expectReadingsOutput(t, p, "t/oven-3 --max temp=80", 3, "PROBLEM: 1 of 1 cannot be checked")
 		expectReadingsOutput(t, p, "t/# --silent-for 30s", 3, "PROBLEM: 2 of 3 stale (t/oven-1, ...)\n")
 		expectReadingsOutput(t, p, "t/# --max tmp=80", 3, "PROBLEM: no topic has the field \"tmp\"\n")
-		expectReadingsOutput(t, p, "t/# --min values[ns=2,a].v=0", 3, "PROBLEM: 1 of 3 outside limits (t/oven-1 values[ns=2,a].v = -3)\n")
+		expectReadingsOutput(t, p, "t/# --min values[ns=2,a].v=0", 3, "PROBLEM: 1 of 3 outside limits (t/oven-1 values[ns=2,a].v = -3, worst -3 at ")
 		expectReadingsOutput(t, p, "t/#", 0, "TOPIC")
 		if out := expectReadingsOutput(t, p, "t/# --max temp=80 --only-problems", 3, "PROBLEM: 1 of 3"); strings.Contains(out, "oven-1") {
 			t.Errorf("a topic without a problem is listed:\n%s", out)
@@ -134,6 +135,82 @@ func TestReadingsCommandWaitsForACompleteAnswer(t *testing.T) {
 	}
 }
 
+// TestReadingsCommandAsksThePreviousRelease: its nodes refuse the parameter count, and the windows auto and 0.
+func TestReadingsCommandAsksThePreviousRelease(t *testing.T) {
+	skipIfShort(t)
+	for line, want := range map[string]string{"--max=80": "5m0s", "--max=80 --window=0": "", "--max=80 --window=1m": "1m0s"} {
+		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			switch q := r.URL.Query(); {
+			case q.Has("count") || q.Get("window") != want:
+				http.Error(w, "unknown parameter", http.StatusBadRequest)
+			case q.Get("cursor") == "":
+				fmt.Fprint(w, `{"topics": 2, "more": 1, "next": "a", "items": [{"topic": "a"}]}`)
+			default:
+				fmt.Fprint(w, `{"topics": 2, "items": [{"topic": "b"}]}`)
+			}
+		}))
+		out, err := clitest.Run(clitest.Context(t), rootCommand(), nil, append([]string{"readings", "--http-addr", api.URL}, strings.Fields(line)...)...)
+		if api.Close(); err != nil || !strings.HasPrefix(out, "OK: 2 of 2") || !strings.Contains(out, "\nb ") {
+			t.Errorf("%s: %v\n%s", line, err, out)
+		}
+	}
+}
+
+// TestThresholdHasAWindowByDefault: in the command and the API. A history that keeps less fails only a window that was chosen.
+func TestThresholdHasAWindowByDefault(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 1)
+		c, api := connectReader(p, packet.V5), describe(t, p)
+		c.Publish("t/gw", `{"anlage":"a","temp":95}`, 1)
+		c.Publish("t/gw", `{"anlage":"b","temp":60}`, 1)
+		expectReadingsOutput(t, p, "t/# --max temp=80", 3, "PROBLEM: 1 of 1 outside limits (t/gw temp = 60, worst 95 at ")
+		expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 0, "OK: ")
+		for window, want := range map[string]int{"": 1, "auto": 1, "0": 0} {
+			var l readings.List
+			if api.ask(200, "GET", "/api/v1/readings?"+url.Values{"limits": {`{"temp":{"max":80}}`}, "window": {window}}.Encode(), "", &l); l.Outside != want {
+				t.Errorf("with the window %q, %d are outside", window, l.Outside)
+			}
+		}
+		if _, scrape := api.send("GET", "/api/v1/readings/metrics?field=temp&max_age=1h", ""); strings.Contains(string(scrape), "window") {
+			t.Errorf("a scrape has a window that it has not asked for:\n%s", scrape)
+		}
+		time.Sleep(6 * time.Minute)
+		expectReadingsOutput(t, p, "t/# --max temp=80", 0, "OK: ")
+
+		expectOutput(t, p, "keeps", "history", "add", "short", "--topic=s", "--max-age=1m")
+		c = connectReader(p, packet.V5)
+		for range 20 {
+			c.Publish("s", "60", 1)
+			time.Sleep(10 * time.Second)
+		}
+		expectReadingsOutput(t, p, "s --max 80", 0, "OK: ")
+		expectReadingsOutput(t, p, "s --max 80 --window 5m --wait 0s", 3, "PROBLEM: incomplete: history short: it has removed messages of the window")
+		for window, want := range map[string]string{"auto": "0", "5m": "1"} {
+			if _, scrape := api.send("GET", "/api/v1/readings/metrics?filter=s&field=&window="+window, ""); !strings.Contains(string(scrape), `{reason="unavailable"} `+want) {
+				t.Errorf("with the window %s:\n%s", window, scrape)
+			}
+		}
+	})
+}
+
+// TestNamedReadingIsNeverSkipped: neither by the command, nor by the rules of Prometheus.
+func TestNamedReadingIsNeverSkipped(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 1)
+		c := connectReader(p, packet.V5)
+		c.Publish("t/1/temp", "21", 1)
+		c.Publish("t/2/temp", `{"value":75}`, 1)
+		expectReadingsOutput(t, p, "t/+/temp --max 80 --only-problems", 3, "PROBLEM: 1 of 2 cannot be checked (t/2/temp = (missing)); "+
+			"t/2/temp: it has value in place of a bare value; check that too with --max value=80, or leave it out with --exclude t/2/temp\n")
+		expectReadingsOutput(t, p, "t/+/temp --max 80 --max value=80", 0, "OK: 2 of 2 ")
+		expectReadingsOutput(t, p, "t/+/temp --max 80 --exclude t/2/temp", 0, "OK: 1 of 1 ")
+		_, scrape := describe(t, p).send("GET", "/api/v1/readings/metrics?filter=t/%2B/temp&field=&window=auto", "")
+		if !strings.Contains(string(scrape), `shoal_reading_window_unchecked{topic="t/2/temp",field="",reason="missing"} 1`) {
+			t.Errorf("the scrape is\n%s", scrape)
+		}
+	})
+}
+
 // TestAlarmsOutlastTheLeader: from the death of a history's leader on, each scrape is answered in time, and has the hot value
 // or says that it is incomplete. The command waits for the new leader.
 func TestAlarmsOutlastTheLeader(t *testing.T) {
@@ -164,7 +241,7 @@ func TestAlarmsOutlastTheLeader(t *testing.T) {
 				checked := make(chan struct{})
 				go func() {
 					defer close(checked)
-					expectReadingsOutput(t, nodes[(at+2)%3], "--max temp=80", 3, "PROBLEM: 1 of 1 outside limits (t/oven temp = 95)\n")
+					expectReadingsOutput(t, nodes[(at+2)%3], "--max temp=80", 3, "PROBLEM: 1 of 1 outside limits (t/oven temp = 95, worst 95 at ")
 				}()
 				eventually(t, "a complete scrape from the new leader", isComplete)
 				<-checked

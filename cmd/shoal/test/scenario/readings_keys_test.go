@@ -41,7 +41,7 @@ func TestKeysEndTheDoubt(t *testing.T) {
 		sensor.Publish("t/kiln", "["+at(2*time.Hour, 90)+","+at(time.Hour, 61)+"]", 1)
 		sensor.Publish("t/kiln", at(100*time.Hour, 62), 1)
 
-		expectReadingsOutput(t, p, "t/gw --max temp=80", 3, "PROBLEM: 1 of 1 cannot be checked (t/gw temp = 60); t/gw: several devices seem to share this topic; tell them apart with: shoal history change h --for t/gw --device deviceId\n")
+		expectReadingsOutput(t, p, "t/gw --max temp=80 --window 0", 3, "PROBLEM: 1 of 1 cannot be checked (t/gw temp = 60); t/gw: several devices seem to share this topic; tell them apart with: shoal history change h --for t/gw --device deviceId\n")
 		expectSeries(t, p, `value{topic="t/gw",field="temp"} 60`, `doubt{topic="t/gw",field="temp",reason="devices"} 1`, `doubt{topic="t/kiln",field="temp",reason="order"} 1`)
 		expectOutput(t, p, "it reads messages with device deviceId\n", "history", "change", "h", "--device", "deviceId")
 		expectOutput(t, p, "with device deviceId, time ts, time-zone UTC\n", "history", "change", "h", "--time", "ts", "--time-zone", "UTC")
@@ -51,7 +51,7 @@ func TestKeysEndTheDoubt(t *testing.T) {
 		p = c.Process((leader + 1) % 3)
 		c.Process(leader).Machine.Kill()
 		time.Sleep(20 * time.Second)
-		expectReadingsOutput(t, p, "t/gw --max temp=80", 3, "PROBLEM: 1 of 2 outside ")
+		expectReadingsOutput(t, p, "t/gw --max temp=80 --window 0", 3, "PROBLEM: 1 of 2 outside ")
 		expectReadingsOutput(t, p, "t/gw --max temp=80 --exclude t/gw#oven-1", 0, "OK: 1 of 1 ")
 		expectSeries(t, p, `value{topic="t/gw#oven-1",field="temp"} 95`, `value{topic="t/kiln",field="temp"} 70`, `rival_value{topic="t/kiln",field="temp",bound="max"} 90`)
 		expectOutput(t, p, "max\r\n\"t/gw#oven-2\",", "history", "stats", "h", "--field=temp", "--device=oven-2", "--output=csv")
@@ -105,18 +105,18 @@ func TestKeysForTopicFilter(t *testing.T) {
 			sensor.Publish("t/gw", fmt.Sprintf(`{"id":"oven-%d","ch":%d,"temp":%d}`, i%2, i%3, 60+35*(i%6/4*(1-i%2))), 1)
 			sensor.Publish("t/press", fmt.Sprintf(`{"id":%d,"temp":40}`, i), 1)
 		}
-		out := expectReadingsOutput(t, p, "t/# --max temp=80", 3, "PROBLEM: 1 of 2 cannot be checked")
+		out := expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 3, "PROBLEM: 1 of 2 cannot be checked")
 		_, remedy, _ := strings.Cut(out[:strings.IndexByte(out, '\n')], "with: shoal ")
 		expectOutput(t, p, "with device id for t/gw\n", strings.Fields(remedy)...)
 		expectReadingsOutput(t, p, "t/press --max temp=80", 0, "OK: 1 of 1 ")
 		expectOutput(t, p, "with device id+ch for t/gw\n", "history", "change", "h", "--for=t/gw", "--device=id+ch")
-		expectReadingsOutput(t, p, "t/# --max temp=80", 3, "PROBLEM: 1 of 7 outside limits (t/gw#oven-0/1 temp = 95)\n")
+		expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 3, "PROBLEM: 1 of 7 outside limits (t/gw#oven-0/1 temp = 95)\n")
 		expectReadingsOutput(t, p, "t/# --max temp=80 --exclude t/gw#oven-0/1", 0, "OK: 6 of 6 ")
 
 		// The narrowest filter counts, whichever came last.
 		expectOutput(t, p, "device id+ch for t/gw; device none, time ts for t/+\n", "history", "change", "h", "--for=t/+", "--device=none", "--time=ts")
 		sensor.Publish("t/late", fmt.Sprintf(`{"ts":%d,"temp":60}`, time.Now().Add(-2*time.Hour).UnixMilli()), 1)
-		expectReadingsOutput(t, p, "t/# --max temp=80", 3, "PROBLEM: 1 of 8 ")
+		expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 3, "PROBLEM: 1 of 8 ")
 		expectReadingsOutput(t, p, "t/late --max temp=80", 0, "OK: 1 of 1 topics pass\nTOPIC   FIELD  VALUE  AGE  MARKS\nt/late  temp   60     0s   old_sample=2h0m0s\n")
 		expectOutput(t, p, "with device id+ch for t/gw\n", "history", "change", "h", "--for=t/+", "--device=", "--time=")
 
@@ -163,10 +163,10 @@ func TestWindowOutlastsTheLeader(t *testing.T) {
 				}
 			}
 		}
-		expectReadingsOutput(t, p, "t/# --max temp=80", 0, "OK: 2 of 2 ")
+		expectReadingsOutput(t, p, "t/# --max temp=80 --window 0", 0, "OK: 2 of 2 ")
 		expectSpike()
 		expectReadingsOutput(t, p, check+" -o csv", 3, "\ufefftopic,field,number,text,time,age_seconds,marks,window_min,window_min_time,window_max,window_max_time\r\n")
-		for _, line := range []string{"--window 5m", "--max temp=80 --window 25h", "--max temp=80 --window 0"} {
+		for _, line := range []string{"--window 5m", "--max temp=80 --window 25h", "--max temp=80 --window 1ms"} {
 			expectReadingsOutput(t, p, line, 2, "")
 		}
 		for _, path := range []string{"?window=25h", "?window=soon", "/metrics?window=5m", "?field=" + strings.Repeat("x", 2000)} {
@@ -181,6 +181,22 @@ func TestWindowOutlastsTheLeader(t *testing.T) {
 		expectSpike()
 		time.Sleep(time.Minute)
 		expectReadingsOutput(t, p, check, 0, "OK: 2 of 2 ")
+	})
+}
+
+// TestKeysOfANewHistoryApply: also to the rows and statistics of an older one. The worst sample has its own time.
+func TestKeysOfANewHistoryApply(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 3)
+		gateway, taken := connectReader(p, packet.V5), time.Now().Add(-20*time.Minute)
+		gateway.Publish("t/gw", fmt.Sprintf(`{"ofen":"a","zeit":%d,"temp":140}`, taken.UnixMilli()), 1)
+		expectOutput(t, p, "keeps", "history", "add", "new", "--topic=t/gw", "--device=ofen", "--time=zeit")
+		gateway.Publish("t/gw", fmt.Sprintf(`{"ofen":"b","zeit":%d,"temp":60}`, time.Now().UnixMilli()), 1)
+		expectReadingsOutput(t, p, "t/# --max temp=80", 3, "PROBLEM: 1 of 2 outside limits (t/gw#a temp = 140, worst 140 at "+taken.Local().Format(time.RFC3339)+")\n")
+		expectOutput(t, p, "max\r\n\"t/gw#a\",", "history", "stats", "h", "--field=temp", "--device=a", "--output=csv")
+
+		expectOutput(t, p, "device id", "history", "change", "h", "--device=id")
+		expectReadingsOutput(t, p, "t/# --max temp=200 --wait 0s", 3, `PROBLEM: incomplete: two histories disagree about "t/gw": h has device id, and new has device ofen;`)
 	})
 }
 

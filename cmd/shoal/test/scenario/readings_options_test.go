@@ -52,7 +52,7 @@ func TestReadingsOptionsReachTheLeader(t *testing.T) {
 }
 
 // TestMixedPlantHidesNoHotValue: the command and the metrics have a hot value that shares its name with another one, and
-// the command says which rows it has skipped.
+// the command names the rows that have it under another name.
 func TestMixedPlantHidesNoHotValue(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		_, p := startHistory(t, 1)
@@ -61,9 +61,11 @@ func TestMixedPlantHidesNoHotValue(t *testing.T) {
 			topic, payload, _ := strings.Cut(m, " ")
 			sensor.Publish(topic, payload, 1)
 		}
-		const check, similar = "t/# --group-level 2 --max temp=80 ", " skipped; similar fields are not checked (data.temp, zone1/temp): give each its own --min or --max\n"
-		expectReadingsOutput(t, p, check+"--only-problems", 3, "PROBLEM: 2 of 5 outside limits (t/a temp = 95, ...); 2 of 5 cannot be checked (t/a temp = 95, ...); 2 of 5"+similar)
-		expectReadingsOutput(t, p, check+"--exclude t/a --exclude t/b", 0, "OK: 1 of 3 topics pass; the others have no field with a limit; 2 of 3"+similar)
+		const check = "t/# --group-level 2 --max temp=80 --window 0 "
+		expectReadingsOutput(t, p, check+"--only-problems", 3, "PROBLEM: 2 of 5 outside limits (t/a temp = 95, ...); 4 of 5 cannot be checked (t/a temp = 95, ...); ")
+		expectReadingsOutput(t, p, check+"--exclude t/a --exclude t/b", 3, "PROBLEM: 2 of 3 cannot be checked (t/d temp = (missing), ...); "+
+			"t/d: it has data.temp in place of temp; check that too with --max data.temp=80, or leave it out with --exclude t/d/data; "+
+			"similar fields are not checked (data.temp, zone1/temp): give each its own --min or --max\n")
 		if out := expectReadingsOutput(t, p, "t/e/#", 0, "TOPIC"); !strings.Contains(out, " 95 ") { // the advice of the alert
 			t.Errorf("the value is missing from\n%s", out)
 		}

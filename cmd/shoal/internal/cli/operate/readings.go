@@ -40,9 +40,9 @@ func readingsCommand() *cobra.Command {
 
 With --min, --max or --silent-for the command is a check, and its first line says OK or
 PROBLEM. For CSV that line goes to standard error. A threshold applies to each topic that
-has its field. With --window it applies to every sample that has arrived in that time, so
-the check sees a peak between two runs, and each device of a shared topic. Without it, the
-command sees only the latest values.
+has its field, and to every sample that has arrived in the last 5 minutes. So the check sees
+a peak between two runs, and each device of a shared topic. A topic without the field cannot
+be checked if FILTER names the reading, or if it has a similar field such as data.temp.
 
 If a machine has several topics, --group-level makes one row of them. With 2, the topics
 plant/oven-1/temp and plant/oven-1/rpm become the fields temp and rpm of plant/oven-1.
@@ -52,7 +52,7 @@ or something could not be checked; 1 if nobody could answer. Without a check, an
 incomplete list has the code 1.`,
 		Example: "  shoal readings 'plant/#' --output csv\n" +
 			"  shoal readings 'plant/+/oven' --max temp=80 --min 'values[flow].v=2.5' --silent-for 10m\n" +
-			"  shoal readings 'plant/#' --group-level 2 --exclude 'plant/oven-9/#' --max temp=80 --window 5m --max-age 10m",
+			"  shoal readings 'plant/#' --group-level 2 --exclude 'plant/oven-9/#' --max temp=80 --max-age 10m",
 	}
 	q := &readingsQuery{api: apiFlags(cmd)}
 	output, flags := cli.OutputFlag(cmd, "table", "json", "csv"), cmd.Flags()
@@ -63,7 +63,7 @@ incomplete list has the code 1.`,
 	flags.IntVar(&q.groupLevel, "group-level", 0, "make one row of the topics that have this many first levels in common")
 	flags.StringArrayVar(&q.excluded, "exclude", nil, "leave out a topic filter, or a row by its name, such as TOPIC#DEVICE; may be repeated")
 	flags.DurationVar(&q.maxAge, "max-age", 0, "a field with --min or --max cannot be checked if its value is older than this, such as 10m")
-	flags.DurationVar(&q.window, "window", 0, "apply --min and --max also to every sample that has arrived in this time, such as 5m; at most 24h")
+	flags.DurationVar(&q.window, "window", readings.DefaultWindow, "apply --min and --max to every sample of this time, at most 24h; 0 for only the latest value")
 	flags.DurationVar(&q.wait, "wait", 20*time.Second, "how long to wait for a complete answer, such as after an election")
 	flags.BoolVar(&q.onlyProblems, "only-problems", false, "print only topics that fail the check; if all is well, a table is empty, which suits cron")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -96,6 +96,10 @@ incomplete list has the code 1.`,
 
 func (q *readingsQuery) isCheck() bool { return len(q.minima)+len(q.maxima) > 0 || q.silentFor > 0 }
 
+func (q *readingsQuery) hasChosenWindow() bool {
+	return q.api.cmd.Flags().Changed("window") && q.window > 0
+}
+
 func (q *readingsQuery) parameters(filter []string) (url.Values, error) {
 	limits, err := q.limits()
 	switch {
@@ -109,9 +113,9 @@ func (q *readingsQuery) parameters(filter []string) (url.Values, error) {
 		return nil, errors.New("--max-age: want a time above 0, such as 10m")
 	case q.maxAge > 0 && len(limits) == 0:
 		return nil, errors.New("--max-age needs --min or --max; for the age of whole topics, use --silent-for")
-	case q.api.cmd.Flags().Changed("window") && readings.CheckWindow(q.window) != nil:
+	case readings.CheckWindow(q.window) != nil:
 		return nil, fmt.Errorf("--window: %w", readings.CheckWindow(q.window))
-	case q.window > 0 && len(limits) == 0:
+	case q.hasChosenWindow() && len(limits) == 0:
 		return nil, errors.New("--window needs --min or --max")
 	case q.onlyProblems && !q.isCheck():
 		return nil, errors.New("--only-problems needs --min, --max or --silent-for")
@@ -129,15 +133,15 @@ func (q *readingsQuery) parameters(filter []string) (url.Values, error) {
 			return nil, err
 		}
 		values.Set("limits", string(text))
+		if values.Set("window", readings.AutoWindow); q.api.cmd.Flags().Changed("window") {
+			values.Set("window", q.window.String())
+		}
 	}
 	if q.silentFor > 0 {
 		values.Set("silent_for", q.silentFor.String())
 	}
 	if q.maxAge > 0 {
 		values.Set("max_age", q.maxAge.String())
-	}
-	if q.window > 0 {
-		values.Set("window", q.window.String())
 	}
 	if q.api.cmd.Flags().Changed("group-level") {
 		values.Set("group_level", strconv.Itoa(q.groupLevel))
@@ -219,17 +223,31 @@ func (q *readingsQuery) await(ctx context.Context, values url.Values) (*readings
 // fetch reads all pages. Unless isLast, it stops at one that is worth asking for again.
 func (q *readingsQuery) fetch(ctx context.Context, values url.Values, isLast bool) (*readingsReport, error) {
 	r := &readingsReport{Items: []readings.Row{}}
-	for cursor := ""; ; {
-		values.Set("cursor", cursor)
+	values = maps.Clone(values)
+	for {
 		page, err := q.page(ctx, values)
+		if cli.ExitCode(err) == cli.ExitUsage {
+			page, err = q.page(ctx, q.forPreviousRelease(values))
+		}
 		if err != nil {
 			return nil, err
 		}
-		if r.add(page); page.Next == "" || r.isPending && !isLast {
+		if r.add(page, !values.Has("cursor")); page.Next == "" || r.isPending && !isLast {
 			return r, nil
 		}
-		cursor = page.Next
+		values.Set("cursor", page.Next)
+		values.Set("count", "false")
 	}
+}
+
+// forPreviousRelease returns the parameters that a node of 0.8.0 takes. It refuses count, and the windows auto and 0.
+func (q *readingsQuery) forPreviousRelease(values url.Values) url.Values {
+	old := maps.Clone(values)
+	old.Del("count")
+	if old.Del("window"); values.Has("window") && q.window > 0 {
+		old.Set("window", q.window.String())
+	}
+	return old
 }
 
 // page takes an answer of any size, unlike api.call.

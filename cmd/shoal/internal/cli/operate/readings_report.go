@@ -46,7 +46,8 @@ type readingsReport struct {
 	isPending bool
 }
 
-func (r *readingsReport) add(page *readings.List) {
+// add takes a page. Only the first one has the counts of all.
+func (r *readingsReport) add(page *readings.List, isFirst bool) {
 	isReading := !page.SearchingBefore.IsZero()
 	for _, row := range page.Items {
 		isReading = isReading || row.Reading
@@ -70,9 +71,11 @@ func (r *readingsReport) add(page *readings.List) {
 			r.Incomplete = append(r.Incomplete, reason)
 		}
 	}
-	r.Items, r.Topics = append(r.Items, page.Items...), max(r.Topics, page.Topics)
-	r.Skipped, r.Similar = max(r.Skipped, page.Skipped), page.Similar
-	r.Unmatched, r.hasHistory = page.Unmatched, r.hasHistory || len(page.Histories) > 0
+	if isFirst {
+		r.Topics, r.Skipped, r.Similar, r.Unmatched, r.hasHistory = page.Topics, page.Skipped, page.Similar, page.Unmatched, len(page.Histories) > 0
+	}
+	r.Items = append(r.Items, page.Items...)
+	r.Topics = max(r.Topics, len(r.Items)) // topics may have come since the first page
 }
 
 func (r *readingsReport) whyEmpty() string {
@@ -82,7 +85,7 @@ func (r *readingsReport) whyEmpty() string {
 	return "no topic matches"
 }
 
-// similarNote ends the summary. It is no problem, because a field such as cabinet.temp may need no limit.
+// similarNote ends the summary. It is no problem in a row that has the reading with a limit, because cabinet.temp may need none.
 func (r *readingsReport) similarNote() string {
 	if len(r.Similar) == 0 {
 		return ""
@@ -137,7 +140,7 @@ func (r *readingsReport) judge() {
 	r.Summary = strings.ReplaceAll(visibleLine(r.Summary+r.similarNote()), "|", `\x7c`)
 }
 
-// firstAdvice explains the first doubt that keeps a threshold from being checked.
+// firstAdvice explains the first doubt or missing field that keeps a threshold from being checked.
 func (r *readingsReport) firstAdvice() string {
 	for i := range r.Items {
 		for _, v := range r.Items[i].Values {
@@ -201,7 +204,7 @@ func (r *readingsReport) write(cmd *cobra.Command, form string, q *readingsQuery
 		}
 	}
 	format := readingFormat
-	if q.window > 0 {
+	if q.hasChosenWindow() { // a script may rely on the columns without it
 		format.csvHead = slices.Concat(format.csvHead, []string{"window_min", "window_min_time", "window_max", "window_max_time"})
 		format.csvRow = func(l *readingLine) []string { return append(readingFormat.csvRow(l), l.windowCells()...) }
 	}

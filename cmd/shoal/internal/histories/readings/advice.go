@@ -14,9 +14,13 @@ import (
 // advice says what ends a doubt. Its command is for the one topic, because a member may mean something else in others.
 func (v *view) advice(history string, f *fact, d Doubt) string {
 	name, _ := v.entry.split()
-	keys := keysFor(v.index.keys, name)
+	has := keySource.hasDevice
+	if d == OutOfOrder || d == BadTime {
+		has = keySource.hasTime
+	}
+	keys := firstWith(v.index.keySources(history, name), has)
 	change := func(flag string, paths []string) string {
-		text := "shoal history change " + history + " --for " + value.VisibleShellWord(name)
+		text := "shoal history change " + keys.history + " --for " + value.VisibleShellWord(name)
 		for _, p := range paths { // the flag replaces all
 			text += " " + flag + " " + value.VisibleShellWord(p)
 		}

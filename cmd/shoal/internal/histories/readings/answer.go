@@ -21,18 +21,21 @@ type List struct {
 	Unmatched []string `json:"unmatched,omitempty"`
 	// Skipped is how many of these topics have none of the fields with limits, so that no limit applies to them.
 	Skipped int `json:"skipped,omitempty"`
-	// Similar has up to 5 fields without limits, such as data.temp, that end in the name of a field with limits which their topic lacks.
+	// Similar has up to 5 fields without limits, such as data.temp, that end in the name of a field with limits which their topic lacks or no longer sends.
 	Similar []string `json:"similar,omitempty"`
 	// Histories are those that can have a topic of the filter.
 	Histories []string `json:"histories"`
 	// SearchingBefore: older messages have not been read yet, so topics and fields that stopped before this time may be missing.
 	// Further requests go on reading.
 	SearchingBefore time.Time `json:"searching_before,omitzero"`
+	// AsOf is present if so many messages arrive that those since this time have not been read yet. searching_before is then
+	// present too. It is at most 4 seconds ago, and never there with monitor.
+	AsOf time.Time `json:"as_of,omitzero"`
 	// Full means that topics of the filter may be missing, because the memory for them is used up.
 	Full bool `json:"full,omitempty"`
 	// FullAt is how the missing topics begin that were dropped last, which shows who floods the history.
 	FullAt string `json:"full_at,omitempty"`
-	// Problems say which histories are missing, and why.
+	// Problems say which histories are missing or disagree, and why.
 	Problems []string `json:"problems,omitempty"`
 }
 
@@ -46,6 +49,8 @@ type Answer struct {
 	List
 	// These are always true: a node of 0.8.0 distrusts an answer without them.
 	IsExact, KnowsRows, KnowsWindow bool
+	// KnowsUnfit is false at a node of 0.8.0, which skips the rows that a threshold does not fit, and ignores Part.Shared.
+	KnowsUnfit bool
 }
 
 // Row has the latest readings of a topic.
@@ -89,10 +94,10 @@ type Value struct {
 	// Text has up to 64 bytes of the value, unless that is a bare number. If it is unknown, it says why.
 	Text string `json:"text,omitempty"`
 	// Unknown is why the latest value is not known. Only with moved there may be a number, that of the item now at the position, and with ambiguous one that is outside.
-	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=expired,enum=no_birth,enum=moved,enum=ambiguous,enum=too_late"`
+	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=expired,enum=no_birth,enum=moved,enum=ambiguous,enum=too_late,enum=missing"`
 	// Doubt is why the number may not be the present value of one sensor. With limits it is unchecked, unless it is outside, or a window answers the doubt.
-	Doubt Doubt `json:"doubt,omitempty" jsonschema:"enum=devices,enum=order,enum=units,enum=clock,enum=list,enum=time"`
-	// Advice explains the doubt, and names the command that ends it.
+	Doubt Doubt `json:"doubt,omitempty" jsonschema:"enum=devices,enum=order,enum=units,enum=clock,enum=list,enum=time,enum=renamed"`
+	// Advice explains a doubt or a field that is missing, and names what ends that.
 	Advice string `json:"advice,omitempty"`
 	// Rivals are other numbers that may be the present one. If one of them is outside the limits, there is doubt.
 	Rivals *Rivals `json:"rivals,omitempty"`
@@ -136,7 +141,7 @@ type Window struct {
 // Sample is a number of a field.
 type Sample struct {
 	Number float64 `json:"number"`
-	// Time is when the history stored it.
+	// Time is its own, if the history's key time finds one. Otherwise it is when the history stored it.
 	Time time.Time `json:"time"`
 }
 
@@ -178,12 +183,14 @@ const (
 	Ambiguous Unknown = "ambiguous"
 	// TooLate means that all its samples have come more than payload.MaxLateness after their times.
 	TooLate Unknown = "too_late"
+	// Missing means that the field has limits, and the row lacks it but seems to have the reading under another name.
+	Missing Unknown = "missing"
 )
 
 var unknownTexts = map[Unknown]string{
 	StillReading: "(still reading)", Unreadable: "(unreadable payload)", Replaced: "(no single value)", LeftOut: "(left out)",
 	Expired: "(no longer kept)", NoBirth: "(no birth)", Moved: "(position changes)", Ambiguous: "(in two topics)",
-	TooLate: "(came too late)",
+	TooLate: "(came too late)", Missing: "(missing)",
 }
 
 func (u Unknown) text() string { return unknownTexts[u] }

@@ -102,7 +102,7 @@ func (x *index) unreadableEnd(e *entry) uint64 {
 // isOnlyUnreadable reports whether an entry has nothing but an unreadable message, which the devices of its topic show.
 // The entries must be sorted.
 func (x *index) isOnlyUnreadable(e *entry) bool {
-	if x.keys == nil || e.hasDevice || len(e.values) != 1 || e.values[0].kind() != payload.Unreadable {
+	if x.reader.Keys == nil || e.hasDevice || len(e.values) != 1 || e.values[0].kind() != payload.Unreadable {
 		return false
 	}
 	prefix := e.topic + payload.DeviceSign

@@ -17,14 +17,16 @@
 //   - An entry has what each name had last, in whatever order the records came. All that depends on other records is
 //     decided for each answer, by a view: an alias of Sparkplug B, a position, a null in place of an object.
 //   - A history may have keys, which name the fields of a payload that hold its time and its device. With a time, samples are
-//     ordered by it: see timeline.go. With a device, see device.go. A change of the keys makes a new index.
+//     ordered by it: see timeline.go. With a device, see device.go. Those of other histories apply too: see
+//     shared_keys.go. A change of the keys makes a new index.
 //   - Where a key seems to be missing, a number stays and gets a Doubt. That takes memory only once an identifier has changed.
 //   - A window has the extremes of every sample that has arrived in it, or says that it has a gap: see window.go.
+//   - A row that seems to have a reading under another name than its threshold cannot be checked: see unfit.go.
 //
 // # Cost
 //
 // Nothing runs unless somebody asks. A request first reads what the index lacks, so it sees all that was acknowledged
-// before it, or under heavy load until some seconds before: see pauseFactor. Publishers do no work for the index, and reading the past gives way to them: see pastShare. A scraper
+// before it. Under heavy load only a monitor's does, and other answers say how old they are: see pauseFactor. Publishers do no work for the index, and reading the past gives way to them: see pastShare. A scraper
 // asks too seldom to catch up by itself, so for it the index goes on reading: see Query.Follow.
 //
 // A request selects and sorts at the leader, so only the rows of one screen leave it.

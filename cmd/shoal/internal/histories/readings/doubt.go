@@ -24,6 +24,8 @@ const (
 	Listed Doubt = "list"
 	// BadTime means that the key time has found what cannot be read.
 	BadTime Doubt = "time"
+	// Renamed means that the field has limits, and later messages have a similar field in its place.
+	Renamed Doubt = "renamed"
 )
 
 // isAboutLast reports whether a doubt asks only which of several numbers is the last one. A window answers those.

@@ -3,8 +3,10 @@ package readings
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"math"
 	"slices"
+	"sort"
 	"strconv"
 	"strings"
 	"time"
@@ -106,41 +108,73 @@ func cutField(prefix, name string) (field string, ok bool) {
 
 // selectGroups is selectTopics for a query that needs whole rows to mark them. It returns the members of each row.
 func (l *lister) selectGroups(a *Answer) [][]member {
-	var all []member
-	for _, e := range l.view.index.entries {
-		if m := memberOf(e, l.GroupLevel); l.selects(e, m.row) {
-			all = append(all, m)
-		}
+	entries, best := l.view.index.byRow(l.GroupLevel), bestRows[[]member]{order: l.Order, limit: l.Limit}
+	isAfterCursor := func(row string) bool { return l.After == "" || compareTopics(row, l.After) > 0 }
+	if l.NoCount {
+		entries = entries[sort.Search(len(entries), func(i int) bool { return isAfterCursor(memberOf(entries[i], l.GroupLevel).row) }):]
 	}
-	// Members are mostly neighbours already, but press-01 and press-1 interleave.
-	slices.SortStableFunc(all, func(a, b member) int { return compareTopics(a.row, b.row) })
-	best := bestRows[[]member]{order: l.Order, limit: l.Limit}
 	marked := l.asked[len(l.Fields):]
-	for len(all) > 0 {
-		n := 1
-		for n < len(all) && all[n].row == all[0].row {
-			n++
-		}
-		group := all[:n]
-		if all = all[n:]; !slices.ContainsFunc(group, func(m member) bool { return !l.view.index.hasExpired(m.entry) }) {
+	for group := range l.groups(entries) {
+		if !slices.ContainsFunc(group, func(m member) bool { return !l.view.index.hasExpired(m.entry) }) {
 			continue
 		}
 		r := l.groupRow(group, marked, false)
-		for i, name := range l.limited {
-			if slices.ContainsFunc(r.Values, func(v Value) bool { return v.Field == name }) {
-				l.isFound[i] = true
-				continue
-			}
-			for _, m := range group {
-				l.view.open(m.entry)
-				l.findSimilar(m.prefix, name)
-			}
+		for _, name := range l.Limits.fieldsIn(r.Values) {
+			i, _ := slices.BinarySearch(l.limited, name)
+			l.isFound[i] = true
 		}
-		if m := l.marksOfRow(&r); a.count(m, l.Only, compareTopics(group[0].row, l.After) > 0 || l.After == "") {
+		if m := l.marksOfRow(&r); a.count(m, l.Only, isAfterCursor(group[0].row)) {
 			best.offer(l.keyOfRow(&r), group)
+		}
+		if l.isDone(&a.List) {
+			break
 		}
 	}
 	return best.first()
+}
+
+// groups yields the selected members of each row. It gets a result of byRow.
+func (l *lister) groups(entries []*entry) iter.Seq[[]member] {
+	return func(yield func([]member) bool) {
+		var group []member
+		for _, e := range entries {
+			m := memberOf(e, l.GroupLevel)
+			if !l.selects(e, m.row) {
+				continue
+			}
+			if l.noteDisagreement(e); len(group) > 0 && group[0].row != m.row {
+				if !yield(group) {
+					return
+				}
+				group = nil
+			}
+			group = append(group, m)
+		}
+		if len(group) > 0 {
+			yield(group)
+		}
+	}
+}
+
+// byRow returns the entries in the order of their rows. It keeps the result for the next page, until a topic comes or goes.
+// The entries must be sorted.
+func (x *index) byRow(level int) []*entry {
+	if level == 0 {
+		return x.entries
+	}
+	if x.grouped == nil || x.groupedLevel != level {
+		all := make([]member, len(x.entries))
+		for i, e := range x.entries {
+			all[i] = memberOf(e, level)
+		}
+		// Members are mostly neighbours already, but press-01 and press-1 interleave.
+		slices.SortStableFunc(all, func(a, b member) int { return compareTopics(a.row, b.row) })
+		x.grouped, x.groupedLevel = make([]*entry, len(all)), level
+		for i, m := range all {
+			x.grouped[i] = m.entry
+		}
+	}
+	return x.grouped
 }
 
 // groupRow makes one row of several topics. It is as old as the newest of them. Unless isShown, it serves only to mark
@@ -178,6 +212,7 @@ func (l *lister) groupRow(group []member, asked []string, isShown bool) Row {
 		}
 	}
 	r.Values = append(r.Values, values.list...)
+	l.addMissing(&r, group, isShown)
 	l.markTooOld(&r, time.UnixMicro(int64(l.nowUs)))
 	return r
 }
@@ -239,10 +274,10 @@ func (s *valueSet) put(v Value) {
 		return
 	}
 	kept := &s.list[i]
-	if v.Unknown == Expired { // the field has moved to another topic
+	if v.Unknown == Missing || v.Unknown == Expired && kept.Unknown != Missing { // the field is in another topic
 		return
 	}
-	if kept.Unknown == Expired {
+	if kept.Unknown == Missing || kept.Unknown == Expired {
 		*kept = v
 		return
 	}
@@ -291,7 +326,9 @@ func joinRows(rows []Row, limits Limits) []Row {
 		if r.Time.After(other.Time) {
 			*other = r
 		}
-		other.Values, other.Cut = values.list, isCut
+		found := limits.fieldsIn(values.list)
+		other.Values = slices.DeleteFunc(values.list, func(v Value) bool { return v.Unknown == Missing && hasSimilar(found, v.Field) })
+		other.Cut = isCut
 	}
 	return joined
 }

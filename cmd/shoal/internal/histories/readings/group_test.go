@@ -106,9 +106,9 @@ func TestSkippedRowsAreCounted(t *testing.T) {
 		q    Query
 		want string
 	}{
-		{Query{GroupLevel: 2, Limits: upTo80("temp"), Only: "marked"}, "4 [data.temp zone1/temp]"},
+		{Query{GroupLevel: 2, Limits: upTo80("temp"), Only: "marked"}, "1 [data.temp zone1/temp]"},
 		{Query{GroupLevel: 2, Limits: Limits{"temp": {}, "data.temp": {}, "zone1/temp": {}}}, "1 []"},
-		{Query{Limits: upTo80("temp")}, "3 [data.temp]"},
+		{Query{Limits: upTo80("temp")}, "2 [data.temp]"},
 		{Query{GroupLevel: 2}, "0 []"},
 	} {
 		if l := list(t, c.q, h); fmt.Sprint(l.Skipped, l.Similar) != c.want {
@@ -162,9 +162,21 @@ func (r *plainRow) marks(q *Query) marks {
 	for field := range q.Limits {
 		v, has := r.values[field]
 		m.isSkipped = m.isSkipped && !has
+		if !has && r.hasSimilar(field) {
+			m.isUnchecked, m.isSkipped = true, false
+		}
 		m.isOutside, m.isUnchecked = m.isOutside || v.number > 80, m.isUnchecked || has && !m.isStale && q.MaxAge > 0 && v.age > q.MaxAge
 	}
 	return m
+}
+
+// hasSimilar reports whether the row has a field under a longer name.
+func (r *plainRow) hasSimilar(field string) bool {
+	has := false
+	for name := range r.values {
+		has = has || field != "" && (strings.HasSuffix(name, "/"+field) || strings.HasSuffix(name, "."+field))
+	}
+	return has
 }
 
 // TestOptionsEqualFold draws the options, and how histories share the topics of a row. Pages, counts and orders are those
@@ -229,6 +241,9 @@ func checkOptions(t *testing.T, seed uint64) {
 		for _, row := range page.Items {
 			values := map[string]plainValue{}
 			for _, v := range row.Values {
+				if v.Unknown == Missing {
+					continue
+				}
 				if v.AgeSeconds == nil {
 					v.AgeSeconds = &row.AgeSeconds
 				}
@@ -242,6 +257,7 @@ func checkOptions(t *testing.T, seed uint64) {
 		if next.After = page.Next; page.More == 0 {
 			break
 		}
+		next.NoCount = r.IntN(2) == 0
 		all[r.IntN(len(all))].index = newIndex(&memory{limit: 1 << 30})
 	}
 	if !slices.Equal(got, want) {

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -23,7 +24,7 @@ const (
 	// What has come since a round less than liveTime ago is read at once. The rest is the past.
 	liveTime = 30 * time.Second
 	// A round reads the last message of each active topic in full, however many came. So beyond fewRecords, the next one
-	// waits pauseFactor times as long as reading what was new took, and at most maxRoundPause.
+	// waits pauseFactor times as long as reading what was new took, and at most maxRoundPause. A monitor's round does not wait.
 	fewRecords, pauseFactor, maxRoundPause = 1000, 25, 4 * time.Second
 	// maxUnread bounds the ranges that wait, if the node cannot keep up.
 	maxUnread = 32
@@ -42,14 +43,19 @@ type index struct {
 	// bytes is its part of memory.values.
 	bytes atomic.Int64
 
-	id      uint64
-	keys    *shoalpb.HistoryKeys // may be nil
-	byTopic map[string]*entry
+	id   uint64
+	keys *shoalpb.HistoryKeys // may be nil
+	// shared has the keys of other histories that it reads with, and nextShared those for the next round.
+	shared, nextShared []definition.SharedKeys
+	byTopic            map[string]*entry
 	// entries are sorted by compareTopics, up to sorted.
 	entries []*entry
 	sorted  int
-	names   names
-	losses  losses
+	// grouped is nil, or the last result of byRow.
+	grouped      []*entry
+	groupedLevel int
+	names        names
+	losses       losses
 	// first <= n < end were the offsets of the history at the last round. The index has all that are not in unread.
 	first, end uint64
 	unread     []offsets // ascending
@@ -60,6 +66,7 @@ type index struct {
 	mayHaveOrphans bool
 
 	roundAt  time.Time
+	isBehind bool          // the last round was left out, and the history has more
 	liveTook time.Duration // in the last round
 	credit   time.Duration // for reading the past
 	reader   payload.Reader
@@ -130,6 +137,7 @@ func (x *index) drop(e *entry) {
 	}
 	x.count(before, size{values: x.names.bytes})
 	delete(x.byTopic, e.topic)
+	x.grouped = nil
 	for _, w := range x.windows {
 		w.drop(e)
 	}
@@ -164,19 +172,34 @@ func (x *index) clear() {
 	x.forgetBefore(math.MaxUint64)
 	x.dropOrphans()
 	x.byTopic, x.entries, x.first, x.end, x.roundAt, x.reader, x.keys = map[string]*entry{}, nil, 0, 0, time.Time{}, payload.Reader{}, nil
+	x.shared = nil
+}
+
+// catchUp has a round, and then reads for the windows. p is nil unless a query waits for it.
+func (x *index) catchUp(h *shoalpb.HistoryInfo, p *Part, pastTime time.Duration, scan scanner) error {
+	var q *Query
+	if p != nil {
+		if q = &p.Query; p.KnowsShared {
+			x.nextShared = p.Shared
+		}
+	}
+	if err := x.round(h, q == nil || !q.Follow || q.After != "", pastTime, scan); err != nil {
+		return err
+	}
+	return x.readWindows(q, pastTime, scan)
 }
 
 // round reads what the index lacks of a history, as far as its time allows. It begins no file of the past after pastTime.
-func (x *index) round(h *shoalpb.HistoryInfo, pastTime time.Duration, scan scanner) error {
-	if k := h.State.Definition.Keys; x.id != h.State.Id || h.End < x.end || !proto.Equal(k, x.keys) {
+func (x *index) round(h *shoalpb.HistoryInfo, mayPause bool, pastTime time.Duration, scan scanner) error {
+	if k := h.State.Definition.Keys; x.id != h.State.Id || h.End < x.end || !proto.Equal(k, x.keys) || !slices.EqualFunc(x.shared, x.nextShared, definition.SharedKeys.Equal) {
 		x.clear()
-		keys, err := payload.ParseKeys(k)
+		keys, err := definition.ParseShared(k, x.nextShared)
 		if err != nil {
 			return fmt.Errorf("read its keys: %w", err)
 		}
-		x.keys, x.reader.Keys = k, keys
+		x.keys, x.shared, x.reader.Keys = k, x.nextShared, keys
 	}
-	if h.End > x.end+fewRecords && time.Since(x.roundAt) < min(pauseFactor*x.liveTook, maxRoundPause) {
+	if x.isBehind = mayPause && h.End > x.end+fewRecords && time.Since(x.roundAt) < min(pauseFactor*x.liveTook, maxRoundPause); x.isBehind {
 		return nil
 	}
 	x.forgetBefore(h.First)
@@ -323,6 +346,7 @@ func (x *index) change(name string, at stamp, change func(e *entry, mayChart boo
 		e = &entry{topic: strings.Clone(name)}
 		e.noteLost(lostEnd)
 		x.byTopic[e.topic], x.entries = e, append(x.entries, e)
+		x.grouped = nil
 		topic, _ := cutDevice(name)
 		if _, isSparkplug := sparkplug.ParseTopic(name); x.reader.Keys.For(topic).HasTime() && !isSparkplug {
 			e.rare().timelines = new(timelines)

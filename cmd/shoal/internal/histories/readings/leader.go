@@ -83,9 +83,9 @@ func (all *Indexes) List(p Part) Answer {
 	case u.turn <- struct{}{}:
 		defer func() { <-u.turn }()
 	case <-ctx.Done():
-		return Answer{List: List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, IsExact: true, KnowsRows: true, KnowsWindow: true}
+		return Answer{List: List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, IsExact: true, KnowsRows: true, KnowsWindow: true, KnowsUnfit: true}
 	}
-	err := all.update(ctx, u, p.History, &p.Query, requestPastTime)
+	err := all.update(ctx, u, p.History, &p, requestPastTime)
 	a := u.list(&p, time.Now(), err == nil)
 	if err == nil && p.Follow {
 		all.followFor(u, p.History, followTime)
@@ -126,7 +126,7 @@ func (all *Indexes) follow(u *usedIndex, name string) {
 }
 
 // update gets nil unless a query waits for it.
-func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Query, pastTime time.Duration) error {
+func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, p *Part, pastTime time.Duration) error {
 	h, err := all.node.FindHistory(ctx, name)
 	switch h = definition.InTenant(h, u.namespace); {
 	case err != nil:
@@ -147,10 +147,7 @@ func (all *Indexes) update(ctx context.Context, u *usedIndex, name string, q *Qu
 	if u.namespace != nil {
 		scan = scanner(scan).inTenant(u.namespace)
 	}
-	if err := u.round(h, pastTime, scan); err != nil {
-		return err
-	}
-	return u.readWindows(q, pastTime, scan)
+	return u.catchUp(h, p, pastTime, scan)
 }
 
 func problem(history string, err error) string { return fmt.Sprintf("history %s: %v", history, err) }

@@ -2,7 +2,6 @@ package readings
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -17,8 +16,6 @@ const (
 	// maxListBytes is about how large the rows of one history get as JSON. Further ones are counted in List.More.
 	maxListBytes                              = 4 << 20
 	rowJSON, valueJSON, trendJSON, windowJSON = 200, 100, 150, 150
-	// maxSimilar bounds List.Similar.
-	maxSimilar = 5
 )
 
 // Part is a query for one history.
@@ -27,6 +24,10 @@ type Part struct {
 	History string
 	// It has the topics that match one of Topics and none of Excluded, which other histories answer for.
 	Topics, Excluded []string
+	// Shared has the keys of other histories. Unless KnowsShared, the leader goes on with those that it was given last: a node of
+	// 0.8.0 sends none, and each change makes a new index.
+	Shared      []definition.SharedKeys `json:",omitempty"`
+	KnowsShared bool                    `json:",omitempty"`
 }
 
 // marks are what is wrong with a row.
@@ -61,6 +62,7 @@ type lister struct {
 	similar  []string // see List.Similar
 	asked    []string // Fields, and then those of Limits and Order
 	search   string   // in lower case
+	found    []string // a buffer
 	notKept  []string // the filters of Part.Excluded that name no device
 	excluded []exclusion
 
@@ -68,6 +70,8 @@ type lister struct {
 	extremes extremes // of the last field
 	// looksBack: a doubt wants a number from before the window.
 	looksBack bool
+	// disagreement is nil unless two histories have different keys for one of the topics.
+	disagreement error
 }
 
 // isStale also holds for a time that is too far ahead: a wrong clock must not keep a topic fresh.
@@ -101,7 +105,7 @@ func (l *lister) applyWindow(f *fact, name string) {
 	}
 	l.extremes = l.window.extremes(&l.view, i, time.UnixMicro(int64(l.nowUs)))
 	if f.window = &l.extremes; f.unknown == "" && !math.IsNaN(f.number) {
-		f.window.add(sample{f.number, f.wallUs})
+		f.window.add(sample{f.number, cmp.Or(f.sampleUs, f.wallUs)})
 	}
 	if f.window.gap != WindowReading && l.window.answerDoubt(&l.view, f, i) {
 		f.window.gap, l.looksBack = WindowReading, true
@@ -122,7 +126,7 @@ func (l *lister) finishWindow(a *Answer) {
 		a.SearchingBefore = time.UnixMicro(int64(us)).UTC()
 	}
 	if x.removedUs >= uint64(now.Add(-w.length).UnixMicro()) {
-		a.Problems = append(a.Problems, problem(l.History, errors.New("it has removed messages of the window; let it keep more, or shorten the window")))
+		a.Problems = append(a.Problems, problem(l.History, errShortHistory))
 	}
 }
 
@@ -141,42 +145,20 @@ func (f *fact) hasRivals() bool { return f.rivalry != "" && f.rivals.low <= f.ri
 
 func (l *lister) marks() marks {
 	m := marks{isStale: l.isStale(), isUnchecked: l.StaleAfter > 0 && l.view.isReading(), isSkipped: len(l.limited) > 0}
+	l.found = l.found[:0]
 	for i, name := range l.limited {
 		if f, ok := l.view.field(name); ok {
+			l.suspectRenaming(&f, "", name)
 			l.applyWindow(&f, name)
 			isOutside, isUnchecked := l.check(&f)
 			m.isOutside, m.isUnchecked, l.isFound[i] = m.isOutside || isOutside, m.isUnchecked || isUnchecked, true
-			m.isSkipped = false
-		} else {
-			l.findSimilar("", name)
+			m.isSkipped, l.found = false, append(l.found, name)
 		}
+	}
+	if len(l.unfits([]member{{entry: l.view.entry}}, l.found)) > 0 {
+		m.isUnchecked, m.isSkipped = true, false
 	}
 	return m
-}
-
-// findSimilar notes the fields of the open entry that the user may have meant by a name which its row lacks.
-func (l *lister) findSimilar(prefix, lacked string) {
-	if lacked == "" || len(l.similar) == maxSimilar {
-		return
-	}
-	facts := l.view.all()
-	for i := range facts {
-		name := joinField(prefix, facts[i].name)
-		rest, ok := strings.CutSuffix(name, lacked)
-		if !ok || facts[i].isHidden || !strings.HasSuffix(rest, ".") && !strings.HasSuffix(rest, "/") {
-			continue
-		}
-		if _, hasLimits := l.Limits[name]; !hasLimits {
-			l.similar = addSimilar(l.similar, name)
-		}
-	}
-}
-
-func addSimilar(all []string, name string) []string {
-	if len(all) == maxSimilar || slices.Contains(all, name) {
-		return all
-	}
-	return append(all, name)
 }
 
 func (o Order) keyOf(name string, wallUs uint64, m marks, f *fact) sortKey {
@@ -227,7 +209,7 @@ func (x *index) list(p *Part, now time.Time, isCurrent bool) (a Answer) {
 		a.FullAt = strings.ToValidUTF8(slices.MaxFunc(x.losses, func(a, b loss) int { return cmp.Compare(a.end, b.end) }).prefix, "")
 	}
 	l := newLister(x, p, now)
-	if a.KnowsRows, a.KnowsWindow = true, true; !isCurrent {
+	if a.KnowsRows, a.KnowsWindow, a.KnowsUnfit = true, true, true; !isCurrent {
 		l.view.frontier = math.MaxUint64
 	}
 	size := 0
@@ -255,6 +237,13 @@ func (x *index) list(p *Part, now time.Time, isCurrent bool) (a Answer) {
 	}
 	if a.Similar = l.similar; l.window != nil {
 		l.finishWindow(&a)
+	}
+	if l.disagreement != nil {
+		a.Problems = append(a.Problems, l.disagreement.Error())
+	}
+	if x.isBehind && p.After == "" { // a later page belongs to the question of the first one
+		a.AsOf = x.roundAt.UTC()
+		a.SearchingBefore = cmp.Or(a.SearchingBefore, a.AsOf)
 	}
 	return a
 }
@@ -299,15 +288,20 @@ func (l *List) count(m marks, only string, isAfterCursor bool) bool {
 	return isListed
 }
 
-// selectTopics counts all rows in a, and returns the first ones.
+// isDone reports whether a query that counts no further rows has its page, and knows that there is another one.
+func (q *Query) isDone(l *List) bool { return q.NoCount && l.More > q.Limit }
+
+// selectTopics counts the rows in a, and returns the first ones.
 func (l *lister) selectTopics(a *Answer) []*entry {
 	entries, best := l.view.index.entries, bestRows[*entry]{order: l.Order, limit: l.Limit}
 	after, isEqual := slices.BinarySearchFunc(entries, l.After, func(e *entry, name string) int { return compareTopics(e.topic, name) })
 	after += rankOf(isEqual)
-	for i, e := range entries {
+	for i := after * rankOf(l.NoCount); i < len(entries) && !l.isDone(&a.List); i++ {
+		e := entries[i]
 		if l.view.index.hasExpired(e) || !l.selects(e, e.topic) {
 			continue
 		}
+		l.noteDisagreement(e)
 		l.view.open(e)
 		if m := l.marks(); a.count(m, l.Only, i >= after) {
 			best.offer(l.key(m), e)
@@ -376,6 +370,7 @@ func (l *lister) head() Row {
 func (l *lister) row() Row {
 	r := l.head()
 	r.Values = append(r.Values, l.values("", l.asked, len(l.Fields) == 0, true)...)
+	l.addMissing(&r, []member{{entry: l.view.entry}}, true)
 	return r
 }
 
@@ -397,9 +392,11 @@ func (l *lister) values(prefix string, asked []string, withAll, isShown bool) (v
 		}
 		f, ok := v.field(field)
 		if ok {
+			l.suspectRenaming(&f, prefix, name)
 			l.applyWindow(&f, name)
 		}
-		if !ok && (field != "" || prefix == "") { // a topic that is named like the field must have a single value
+		// A topic that is named like the field must have a single value, or a field with limits of its own.
+		if !ok && (field != "" || prefix == "" || len(l.limitedIn(prefix)) > 0) {
 			continue
 		}
 		if !ok && v.index.hasExpired(v.entry) { // its last value was a text
@@ -407,10 +404,14 @@ func (l *lister) values(prefix string, asked []string, withAll, isShown bool) (v
 		}
 		f.name = name
 		v.entry.noteAsked(l.GroupLevel)
+		x := l.value(&f, isShown)
+		if !ok && isShown && x.Unchecked && x.Unknown == Replaced {
+			x.Advice = l.remedy(l.unfitOf(member{prefix: prefix, entry: v.entry}, name))
+		}
 		if i := slices.IndexFunc(values, func(x Value) bool { return x.Field == name }); i < 0 {
-			values = append(values, l.value(&f, isShown))
+			values = append(values, x)
 		} else {
-			values[i] = l.value(&f, isShown)
+			values[i] = x
 		}
 	}
 	return values
@@ -427,7 +428,9 @@ func (l *lister) value(f *fact, isShown bool) Value {
 		}
 	}
 	if v.Doubt = f.doubtWithin(l.Limits[f.name]); v.Doubt != "" && isShown {
-		if v.Advice = l.view.advice(l.History, f, v.Doubt); l.Namespace != nil {
+		if v.Doubt == Renamed {
+			v.Advice = l.remedy(unfit{f.name, member{entry: e}, f.member, true})
+		} else if v.Advice = l.view.advice(l.History, f, v.Doubt); l.Namespace != nil {
 			v.Advice = withoutCommand(v.Advice)
 		}
 	}

@@ -24,6 +24,8 @@ type Query struct {
 	MaxAge time.Duration `json:",omitempty"`
 	// Window, unless it is 0, applies Limits also to every sample that has arrived in this time.
 	Window time.Duration `json:",omitempty"`
+	// IsWindowAuto: nobody has chosen the length of Window. So a history that keeps less is checked as far as it reaches.
+	IsWindowAuto bool `json:"-"`
 	// StaleAfter and Limits mark rows. Only selects by the marks: see CheckOnly.
 	StaleAfter time.Duration
 	Limits     Limits
@@ -35,6 +37,9 @@ type Query struct {
 	// After is List.Next of the previous page.
 	After    string
 	NoTrends bool
+	// NoCount looks only at the rows from After until the page is full, so the counts of the answer leave out the others. Then
+	// all pages together cost as much as one page with counts. It needs the order by topic.
+	NoCount bool `json:",omitempty"`
 	// Follow: the caller asks seldom and cannot wait, so the leaders go on reading between its requests.
 	Follow bool
 	// Namespace, unless it is nil, selects the topics of a tenant. The query and the answer have its names.

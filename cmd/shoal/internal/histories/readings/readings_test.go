@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -77,7 +78,7 @@ func (c testCluster) Ask(_ context.Context, node string, p Part) (Answer, error)
 	if h.index == nil {
 		return Answer{}, errors.New("it is down")
 	}
-	err := errors.Join(h.index.round(h.info(), roundTime, h.scan), h.index.readWindows(&p.Query, roundTime, h.scan))
+	err := h.index.catchUp(h.info(), &p, roundTime, h.scan)
 	return h.index.list(&p, time.Now(), true), err
 }
 
@@ -281,6 +282,71 @@ func TestCostlyRoundsAreFurtherApart(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestAnswerAfterBurst: during the pause after a costly round, a monitor gets all messages, and others learn that they do not.
+func TestAnswerAfterBurst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, q := historyOf("h", "#", "a 1"), Query{Limits: upTo80("")}
+		list(t, q, h)
+		h.fileTime, h.fileRecords = 200*time.Millisecond, 1<<20
+		burst := func(value string) {
+			for range 2 * fewRecords {
+				h.add("a", value, 0)
+			}
+		}
+		burst("2")
+		read := time.Now()
+		expect(t, list(t, q, h), "a =2 +0")
+		burst("95")
+		if l := list(t, q, h); text(l) != "a =2 +0" || l.IsComplete() || !l.AsOf.Equal(read) {
+			t.Errorf("during the pause, the answer is %s as of %v, and complete: %v", text(l), l.AsOf, l.IsComplete())
+		}
+		q.Follow = true
+		if l := list(t, q, h); text(l) != "a =95! +0" || !l.IsComplete() || !l.AsOf.IsZero() {
+			t.Errorf("a monitor gets %s as of %v", text(l), l.AsOf)
+		}
+	})
+}
+
+// TestPagesWithoutCountsLookAtEachRowOnce: so all pages together cost as much as the first one.
+func TestPagesWithoutCountsLookAtEachRowOnce(t *testing.T) {
+	const rows, limit = 500, 10
+	temp, rpm := newHistory("temp", "p/+/temp"), newHistory("rpm", "p/+/rpm")
+	for i := range rows {
+		temp.add(fmt.Sprintf("p/%d/temp", i), "1", 0)
+		rpm.add(fmt.Sprintf("p/%d/rpm", i), "1", 0)
+	}
+	for _, c := range []struct {
+		level int
+		all   testCluster
+	}{{0, testCluster{temp}}, {2, testCluster{temp}}, {2, testCluster{temp, rpm}}} {
+		counter, listed := &countingCluster{testCluster: c.all}, 0
+		for q := (Query{GroupLevel: c.level, Limit: limit, NoCount: true}); listed == 0 || q.After != ""; {
+			l, err := New(counter).List(t.Context(), q)
+			if err != nil || len(l.Items) == 0 {
+				t.Fatalf("%+v, %v", l, err)
+			}
+			listed, q.After = listed+len(l.Items), l.Next
+		}
+		if listed != rows || counter.rows > 2*rows*len(c.all) {
+			t.Errorf("level %d in %d histories: for %d rows, the leaders have looked at %d", c.level, len(c.all), listed, counter.rows)
+		}
+	}
+}
+
+type countingCluster struct {
+	testCluster
+	mu   sync.Mutex
+	rows int
+}
+
+func (c *countingCluster) Ask(ctx context.Context, node string, p Part) (Answer, error) {
+	a, err := c.testCluster.Ask(ctx, node, p)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.rows += a.Topics
+	return a, err
 }
 
 // TestNewHistoryIsChecked: a check does not rely on a list of histories that is a second old.

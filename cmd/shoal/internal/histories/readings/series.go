@@ -32,7 +32,7 @@ const (
 
 var gapNames = [...]Gap{gapNoNumber: WindowNoNumber, gapUnreadable: WindowUnreadable, gapNoBirth: WindowNoBirth, gapLeftOut: WindowLeftOut}
 
-// slot has the lowest and the highest number of a step, and when they arrived.
+// slot has the lowest and the highest number of a step, and their times: see sample.
 type slot struct {
 	low, high     float64
 	lowMs, highMs uint48
@@ -51,17 +51,17 @@ type message struct {
 
 // finding is what a message has of one field.
 type finding struct {
-	numbers extent
+	numbers extremes
 	gaps    [len(gapNames)]bool
 }
 
-func (f *finding) isEmpty() bool { return *f == finding{numbers: noExtent} }
+func (f *finding) isEmpty() bool { return *f == finding{numbers: noExtremes} }
 
 func (m *message) find(field string) finding {
-	f, hasSample, mayHaveMore := finding{numbers: noExtent}, false, false
+	f, hasSample, mayHaveMore := finding{numbers: noExtremes}, false, false
 	for r, isField := range payload.Samples(m.readings, field) {
 		if number, _ := r.Value(); isField && !math.IsNaN(number) {
-			f.numbers = f.numbers.with(number)
+			f.numbers.add(sample{number, cmp.Or(r.TimeUs(), m.wallUs)})
 		} else {
 			f.gaps[gapNoNumber] = true
 		}
@@ -72,25 +72,25 @@ func (m *message) find(field string) finding {
 	return f
 }
 
-func (s *series) add(f *finding, step uint32, wallUs uint64) {
+func (s *series) add(f *finding, step uint32) {
 	for kind, has := range f.gaps {
 		if has {
 			s.gaps[kind] = max(s.gaps[kind], step)
 		}
 	}
-	if f.numbers == noExtent {
+	if f.numbers == noExtremes {
 		return
 	}
-	at, ms := &s.slots[step%uint32(len(s.slots))], wallUs/1000
+	at := &s.slots[step%uint32(len(s.slots))]
 	if at.step < step {
 		*at = slot{low: noExtent.low, high: noExtent.high, step: step}
 	}
 	// If the slot has a later step, a clock has been ahead. The sample then counts for too long, but it counts.
-	if n := f.numbers.low; n < at.low || n == at.low && ms > at.lowMs.get() {
+	if n, ms := f.numbers.low.number, f.numbers.low.us/1000; n < at.low || n == at.low && ms > at.lowMs.get() {
 		at.low = n
 		at.lowMs.set(ms)
 	}
-	if n := f.numbers.high; n > at.high || n == at.high && ms > at.highMs.get() {
+	if n, ms := f.numbers.high.number, f.numbers.high.us/1000; n > at.high || n == at.high && ms > at.highMs.get() {
 		at.high = n
 		at.highMs.set(ms)
 	}
@@ -113,10 +113,10 @@ func (s *series) since(first uint32) extremes {
 	return all
 }
 
-// sample is a number and when it arrived.
+// sample is a number and its own time, or without the key time its arrival.
 type sample struct {
 	number float64
-	wallUs uint64
+	us     uint64
 }
 
 // extremes has the lowest and the highest of some samples. Of equal ones it has the last.
@@ -128,10 +128,10 @@ type extremes struct {
 var noExtremes = extremes{low: sample{number: noExtent.low}, high: sample{number: noExtent.high}}
 
 func (e *extremes) add(s sample) {
-	if s.number < e.low.number || s.number == e.low.number && s.wallUs > e.low.wallUs {
+	if s.number < e.low.number || s.number == e.low.number && s.us > e.low.us {
 		e.low = s
 	}
-	if s.number > e.high.number || s.number == e.high.number && s.wallUs > e.high.wallUs {
+	if s.number > e.high.number || s.number == e.high.number && s.us > e.high.us {
 		e.high = s
 	}
 }
@@ -144,8 +144,8 @@ func (e *extremes) within(b Bounds) *Window {
 	if e.extent() == noExtent {
 		return w
 	}
-	w.Min = &Sample{e.low.number, time.UnixMicro(int64(e.low.wallUs)).UTC()}
-	w.Max = &Sample{e.high.number, time.UnixMicro(int64(e.high.wallUs)).UTC()}
+	w.Min = &Sample{e.low.number, time.UnixMicro(int64(e.low.us)).UTC()}
+	w.Max = &Sample{e.high.number, time.UnixMicro(int64(e.high.us)).UTC()}
 	if below, above := b.excess(w.Min.Number), b.excess(w.Max.Number); below > above {
 		w.Worst = w.Min
 	} else if above > 0 {

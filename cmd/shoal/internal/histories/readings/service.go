@@ -57,7 +57,8 @@ func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, m
 	return page.Items, page.Missing, err
 }
 
-// List returns the first rows of a query. A topic that several histories keep comes from the one that reaches back furthest.
+// List returns the first rows of a query. A topic that several histories keep comes from the one that reaches back furthest,
+// and is read with the keys of all.
 func (s *Service) List(ctx context.Context, q Query) (List, error) {
 	began := time.Now()
 	if q = q.withRowsAsFilters(); q.Follow && q.After == "" { // a check must not miss a new history
@@ -93,15 +94,21 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 	var parts []leaderPart
 	var kept []string // by the histories so far
 	areRowsSplit := false
+	var visible []*shoalpb.HistoryInfo
 	for _, h := range all {
-		if h = definition.InTenant(h, q.Namespace); h == nil {
-			continue
+		if h = definition.InTenant(h, q.Namespace); h != nil {
+			visible = append(visible, h)
 		}
+	}
+	for _, h := range visible {
 		d := h.State.Definition
 		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return definition.Intersects(f, q.Filter) }) {
 			continue
 		}
-		parts = append(parts, leaderPart{h.Leader, Part{History: d.Name, Topics: d.Filters, Excluded: slices.Concat(kept, q.Exclude)}})
+		parts = append(parts, leaderPart{h.Leader, Part{
+			History: d.Name, Topics: d.Filters, Excluded: slices.Concat(kept, q.Exclude),
+			Shared: definition.SharedWith(d, visible), KnowsShared: len(missing) == 0,
+		}})
 		areRowsSplit = areRowsSplit || mayShareRows(kept, d.Filters, q.GroupLevel)
 		kept, l.Histories = append(kept, d.Filters...), append(l.Histories, d.Name)
 	}
@@ -130,7 +137,7 @@ func (s *Service) askAll(ctx context.Context, q *Query, parts []leaderPart) []*A
 	return answers
 }
 
-// splitPageRows is large, because each page is a pass over the leaders' indexes.
+// splitPageRows is large, because at a leader of 0.8.0 each page is a pass over the index.
 const splitPageRows = 20_000
 
 // listSplitRows answers if a row may have topics in several histories. No leader can mark such a row, so all rows come
@@ -139,6 +146,9 @@ func (s *Service) listSplitRows(ctx context.Context, l *List, q *Query, parts []
 	all := *q
 	if all.Order, all.Only, all.MaxAge, all.Limit = (Order{}), "", 0, splitPageRows; q.Order.ByField && len(q.Fields) > 0 {
 		all.Fields = append(slices.Clone(q.Fields), q.Order.Field)
+	}
+	if all.NoCount = true; q.NoCount {
+		all.Limit = min(q.Limit+1, splitPageRows)
 	}
 	best := bestRows[Row]{order: q.Order, limit: q.Limit}
 	l.Unmatched = slices.Sorted(maps.Keys(q.Limits))
@@ -151,7 +161,7 @@ func (s *Service) listSplitRows(ctx context.Context, l *List, q *Query, parts []
 			}
 		}
 		l.addGaps(&page)
-		if all.After = page.Next; page.Next == "" || q.After != "" && l.More > q.Limit {
+		if all.After = page.Next; page.Next == "" || (q.After != "" || q.NoCount) && l.More > q.Limit {
 			break
 		}
 	}
@@ -165,8 +175,20 @@ func (s *Service) ask(ctx context.Context, node string, p Part) Answer {
 	a, err := s.cluster.Ask(ctx, node, p)
 	if err != nil {
 		a.Problems = []string{problem(p.History, fmt.Errorf("its leader, node %s, does not answer", node))}
+	} else if !a.KnowsUnfit && p.needsNewLeader(&a) {
+		a.Problems = append(a.Problems, problem(p.History, fmt.Errorf("its leader, node %s, cannot check all of these topics until it is upgraded", node)))
+	}
+	if p.IsWindowAuto { // a leader of 0.8.0 would not know this
+		a.Problems = slices.DeleteFunc(a.Problems, func(text string) bool { return text == problem(p.History, errShortHistory) })
 	}
 	return a
+}
+
+// needsNewLeader reports whether the answer of a node of 0.8.0 may pass a row that cannot be checked.
+func (p *Part) needsNewLeader(a *Answer) bool {
+	return len(p.Limits) > 0 && (len(a.Similar) > 0 ||
+		a.Skipped > 0 && slices.ContainsFunc(slices.Collect(maps.Keys(p.Limits)), p.namesReading) ||
+		a.Topics > 0 && slices.ContainsFunc(p.Shared, func(s definition.SharedKeys) bool { return s.Overlaps(cmp.Or(p.Filter, "#")) }))
 }
 
 // merge joins the answers of histories.
@@ -214,5 +236,8 @@ func (l *List) addGaps(part *List) {
 	l.Unmatched = slices.DeleteFunc(l.Unmatched, func(field string) bool { return !slices.Contains(part.Unmatched, field) })
 	if l.Full, l.FullAt = l.Full || part.Full, cmp.Or(l.FullAt, part.FullAt); part.SearchingBefore.After(l.SearchingBefore) {
 		l.SearchingBefore = part.SearchingBefore
+	}
+	if l.AsOf.IsZero() || !part.AsOf.IsZero() && part.AsOf.Before(l.AsOf) {
+		l.AsOf = part.AsOf
 	}
 }

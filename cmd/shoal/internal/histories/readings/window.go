@@ -15,26 +15,33 @@ import (
 )
 
 const (
+	// DefaultWindow is the length of the window AutoWindow.
+	DefaultWindow, AutoWindow = 5 * time.Minute, "auto"
+
 	maxWindow = 24 * time.Hour
 	// maxWindows bounds the different windows of a history. Each reads its messages once more.
 	maxWindows = 16
 )
 
+var errShortHistory = errors.New("it has removed messages of the window; let it keep more, or shorten the window")
+
 // CheckWindow checks Query.Window.
 func CheckWindow(d time.Duration) error {
-	if d < time.Second || d > maxWindow {
-		return errors.New("want a time from 1s to 24h, such as 5m")
+	if d != 0 && d < time.Second || d > maxWindow {
+		return errors.New("want a time from 1s to 24h, such as 5m, or 0 for only the latest value")
 	}
 	return nil
 }
 
-// ParseWindow reads Query.Window.
-func ParseWindow(text string) (time.Duration, error) {
-	d, err := times.Duration(text)
-	if err != nil {
-		d = 0
+// ParseWindow reads Query.Window and Query.IsWindowAuto.
+func ParseWindow(text string) (d time.Duration, isAuto bool, err error) {
+	if text == AutoWindow {
+		return DefaultWindow, true, nil
 	}
-	return d, CheckWindow(d)
+	if d, err = times.Duration(text); err != nil {
+		d = -1
+	}
+	return d, false, CheckWindow(d)
 }
 
 // window has the recent samples of the fields with limits, for all queries that agree in these four.
@@ -265,7 +272,7 @@ func (w *window) add(e *entry, m *message) {
 		}
 		before := s.bytes()
 		if s.remember(e, m, field); m.isRecent {
-			s.add(&found, step, m.wallUs)
+			s.add(&found, step)
 		}
 		w.count(s.bytes() - before)
 	}

@@ -237,6 +237,8 @@ type drawnTopic struct {
 	name, deviceMember, timeMember string
 	// devices has the last number of each, and when it may send again.
 	devices []drawnDevice
+	// hasTime: the history has the key time for it.
+	hasTime bool
 }
 
 type drawnDevice struct {
@@ -246,9 +248,9 @@ type drawnDevice struct {
 }
 
 type drawnSample struct {
-	topic   string
-	number  float64
-	arrival time.Time
+	topic          string
+	number         float64
+	arrival, taken time.Time
 }
 
 func drawName(r *rand.Rand, known ...string) string {
@@ -292,6 +294,7 @@ func checkWindow(t *testing.T, seed uint64, seen map[string]int) {
 	}
 	if r.IntN(4) == 0 {
 		h.keys = &shoalpb.HistoryKeys{ForTopics: []*shoalpb.TopicKeys{{Filter: "t0", Time: []string{topics[0].timeMember}}}}
+		topics[0].hasTime = true
 	}
 	var sent []drawnSample
 	for round := range 30 {
@@ -340,7 +343,7 @@ func (x *drawnTopic) send(r *rand.Rand, h *testHistory) (sent []drawnSample) {
 		}
 		at := now.Add(-late - time.Duration((count-i)*rankOf(!isList))*time.Millisecond)
 		items = append(items, fmt.Sprintf(`{%q:"d%d",%q:%d,"temp":%d}`, x.deviceMember, n, x.timeMember, at.UnixMilli(), d.number))
-		sent = append(sent, drawnSample{x.name, float64(d.number), now})
+		sent = append(sent, drawnSample{x.name, float64(d.number), now, at})
 	}
 	if count > 1 {
 		items[0] = "[" + strings.Join(items, ",") + "]"
@@ -394,7 +397,9 @@ func compareWindow(l *List, plain List, q *Query, now time.Time, sent []drawnSam
 			if s == nil {
 				continue
 			}
-			if got = got.with(s.Number); !slices.ContainsFunc(sent, func(d drawnSample) bool { return d.topic == x.name && d.number == s.Number && d.arrival.Equal(s.Time) }) {
+			if got = got.with(s.Number); !slices.ContainsFunc(sent, func(d drawnSample) bool {
+				return d.topic == x.name && d.number == s.Number && (x.hasTime && d.taken.Equal(s.Time) || !x.hasTime && d.arrival.Equal(s.Time))
+			}) {
 				return fmt.Errorf("%s has not sent %+v", x.name, s)
 			}
 		}

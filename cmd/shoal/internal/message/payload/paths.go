@@ -23,13 +23,15 @@ const (
 
 // Keys say which members name the device and the time in the messages of a history. Safe for concurrent use.
 type Keys struct {
-	// all ends with those of the whole history, which have no filter.
+	// all has the keys of the whole history, which have no filter, after those for its topics. See also Or.
 	all []TopicKeys
 }
 
 // TopicKeys are the keys of some topics. The zero value has none.
 type TopicKeys struct {
 	filter string
+	// keeps is nil for a history's own keys. For those of another one, it reports whether that keeps a topic.
+	keeps  func(topic string) bool
 	device []devicePath
 	time   [][]string
 	times  field.TimeReader
@@ -166,6 +168,22 @@ func Parts(text string) (parts []string) {
 	return parts
 }
 
+// Or returns keys that fall back on those of another history, for the topics that this keeps. k and other may be nil.
+func (k *Keys) Or(other *Keys, keeps func(topic string) bool) *Keys {
+	if other == nil {
+		return k
+	}
+	both := new(Keys)
+	if k != nil {
+		both.all = slices.Clone(k.all)
+	}
+	for _, x := range other.all {
+		x.keeps = keeps
+		both.all = append(both.all, x)
+	}
+	return both
+}
+
 // For returns the keys of a topic. The device and the time are each from the first filter that matches and has one. k may be nil.
 func (k *Keys) For(name string) (own TopicKeys) {
 	if k == nil {
@@ -173,7 +191,7 @@ func (k *Keys) For(name string) (own TopicKeys) {
 	}
 	for i := range k.all {
 		x := &k.all[i]
-		if x.filter != "" && !topic.MatchOne(x.filter, name) {
+		if x.filter != "" && !topic.MatchOne(x.filter, name) || x.keeps != nil && !x.keeps(name) {
 			continue
 		}
 		if own.device == nil {

@@ -903,6 +903,7 @@ export interface ReadingList {
   similar?: string[];
   histories: string[];
   searching_before?: string;
+  as_of?: string;
   full?: boolean;
   full_at?: string;
   problems?: string[];
@@ -928,8 +929,17 @@ export interface ReadingValue {
   number?: number;
   text?: string;
   unknown?:
-    "reading" | "unreadable" | "replaced" | "left_out" | "expired" | "no_birth" | "moved" | "ambiguous" | "too_late";
-  doubt?: "devices" | "order" | "units" | "clock" | "list" | "time";
+    | "reading"
+    | "unreadable"
+    | "replaced"
+    | "left_out"
+    | "expired"
+    | "no_birth"
+    | "moved"
+    | "ambiguous"
+    | "too_late"
+    | "missing";
+  doubt?: "devices" | "order" | "units" | "clock" | "list" | "time" | "renamed";
   advice?: string;
   rivals?: Rivals;
   sample_time?: string;

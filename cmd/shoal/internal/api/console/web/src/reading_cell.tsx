@@ -27,6 +27,7 @@ export const reasons: Record<NonNullable<ReadingValue["unknown"]>, string> = {
   no_birth: "No birth: the history lacks the birth of Sparkplug B that declares this metric. Ask the edge node for a rebirth.",
   moved: "Position changes: this place in a list has had different items. Choose the item by its key, such as values[temp].v, under Columns and limits.",
   too_late: "Too late: all samples of this field came too long after their own time. Check the device's clock, and the history's time format and zone.",
+  missing: "Missing: the topic lacks this field, and seems to have the reading under another name. Give that field a limit too, or exclude the topic under Rows.",
   ambiguous: "In two topics: two topics of a row have a field of this name. Exclude one of them, or group by another level.",
 };
 

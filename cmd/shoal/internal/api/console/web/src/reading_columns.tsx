@@ -11,7 +11,7 @@ import type { ReadingRow } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { hour, parseAmount, typedTimeUnits } from "./range.ts";
 import { useReadings } from "./reading_poll.ts";
-import { maxFields, maxRows } from "./reading_view.ts";
+import { maxFields, maxRows, usualWindow } from "./reading_view.ts";
 
 const maxListed = 40;
 
@@ -78,7 +78,7 @@ export function Columns({ topics, set, close, ...props }: Props): VNode {
     if (Math.max(ticked.length, bounds.length) > maxFields) throw new Error(`A page can have up to ${maxFields} columns, and as many limits`);
     const length = v.text("window").trim();
     const ms = parseAmount(length, typedTimeUnits) ?? 0;
-    if (length && (ms < 1000 || ms > 24 * hour)) throw new Error("The window is not a time from 1s to 24h, such as 5m");
+    if (length && length !== "0" && (ms < 1000 || ms > 24 * hour)) throw new Error("The window is not a time from 1s to 24h, such as 5m, or 0");
     set({
       title: v.text("title").trim(), window: length, limits: mapText(bounds), units: mapText(all.flatMap(([f, s]): [string, string][] => (s.unit?.trim() ? [[f, s.unit.trim()]] : []))),
       ...(JSON.stringify(ticked) !== JSON.stringify(fields) && { fields: ticked.length ? JSON.stringify(ticked) : "" }),
@@ -99,7 +99,7 @@ export function Columns({ topics, set, close, ...props }: Props): VNode {
         {data && data.more > 0 && `These are the fields of the first ${count(data.items.length)} topics. `}
         The link keeps these choices, so bookmark it.
       </p>
-      <Input label="Window: limits apply to every sample of this time" name="window" placeholder="only the latest value; e.g. 5m" defaultValue={window} wide />
+      <Input label="Window: limits apply to every sample of this time" name="window" placeholder={`${usualWindow}; 0 for only the latest value`} defaultValue={window} wide />
     </FormDialog>
   );
 }

@@ -3,7 +3,7 @@ import { visible } from "./format.js";
 import type { RouteParams } from "./hooks.js";
 import { limitsOf } from "./links.ts";
 import { amountText, parseAmount, timeUnits, typedTimeUnits } from "./range.ts";
-import { selectionOf, usualStale, usualWindow } from "./reading_view.ts";
+import { selectionOf, usualStale } from "./reading_view.ts";
 
 // quoted returns one word. Anybody can write a link, so nothing in it may run, or be invisible.
 export function quoted(text: string): string {
@@ -26,7 +26,7 @@ export function commandOf(view: RouteParams): string {
   )));
   const flags = [
     ...(level ? ["--group-level", level] : []), ...exclude.flatMap((f) => ["--exclude", f]), ...bounds,
-    ...(bounds.length > 0 ? ["--window", durationOf(view.window ?? usualWindow)] : []),
+    ...(view.window && view.window !== "auto" && bounds.length > 0 ? ["--window", durationOf(view.window)] : []),
     ...(view.max_age && bounds.length > 0 ? ["--max-age", durationOf(view.max_age)] : []), "--silent-for", durationOf(view.stale ?? usualStale),
   ];
   return ["shoal", "readings", ...(!filter ? flags : filter.startsWith("-") ? [...flags, "--", filter] : [filter, ...flags])].map(quoted).join(" ");

@@ -16,7 +16,7 @@ export const HistoryProblems = ({ list }: { list: ReadingList }): VNode => (
 export const Gaps = ({ list }: { list: ReadingList }): VNode => (
   <>
     {list.full && <Notice>The histories have more topics than the node has memory for, so some are missing.</Notice>}
-    {list.searching_before && <p class="hint searching" role="status">Still reading: topics and fields that stopped before {moment(Date.parse(list.searching_before))} may be missing…</p>}
+    {list.searching_before && list.searching_before !== list.as_of && <p class="hint searching" role="status">Still reading: topics and fields that stopped before {moment(Date.parse(list.searching_before))} may be missing…</p>}
   </>
 );
 
@@ -44,7 +44,7 @@ export function Unknowns({ list, fields, isTerse }: { list: ReadingList; fields:
   // A doubt that a window has answered needs nothing of those who look at a wall.
   const isAdvised = (v: ReadingValue): boolean => v.unchecked ?? (isTerse && v.window ? false : v.outside ?? fields.includes(v.field));
   const inView = list.items.flatMap((r) => r.values.flatMap((v) => (v.unknown && (v.unchecked ?? fields.includes(v.field)) ? [v.unknown] : [])));
-  const advice = new Set(list.items.flatMap((r) => r.values.flatMap((v) => (v.advice && isAdvised(v) ? [v.advice] : []))));
+  const advice = new Set(list.items.flatMap((r) => r.values.flatMap((v) => (v.advice && v.doubt && isAdvised(v) ? [v.advice] : []))));
   return (
     <>
       {[...advice].sort().slice(0, isTerse ? 1 : maxNamed).map((text) => <p key={text} class="hint">In doubt: <bdi>{shown(text, maxAdvice)}</bdi></p>)}

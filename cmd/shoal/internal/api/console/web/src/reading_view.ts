@@ -4,7 +4,7 @@ import { paramsIn, queryIn, type Route, type RouteParams, separator } from "./ho
 import { listOf } from "./links.ts";
 
 export const usualStale = "5m";
-// usualWindow is that of the command for an alarm, if the view has none.
+// usualWindow is that of the API, if the view has none.
 export const usualWindow = "5m";
 
 // These are limits of the API.

@@ -89,7 +89,7 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
             <HistoryProblems list={list} />
             <div class="toolbar marks">
               <Marks list={list} noun={noun} only={only} hasLimits={limits.size > 0} choose={(mark) => set({ only: mark })} />
-              {present.at && <span class="hint time live">{present.outage && "No answer since "}{clock(present.at)}</span>}
+              {present.at && <span class="hint time live">{present.outage ? "No answer since " : list.as_of && "As of "}{clock(list.as_of && !present.outage ? Date.parse(list.as_of) : present.at)}</span>}
             </div>
           </>}
         </Status>
@@ -144,7 +144,7 @@ function AboutView({ view }: { view: RouteParams }): VNode {
     <>
       <p class="hint options"><RowOptions view={view} />{isOther && <a href={href("readings", undefined, withoutVisit(defaultView()))}>Back to the default view</a>}</p>
       <p class="hint command">
-        The same check as a command{view.limits && !view.window && ", with a window for peaks between two runs"}{(view.search ?? view.client) && `, but not only for this ${view.search ? "search" : "device"}`}: <code>{commandOf(view)}</code>
+        The same check as a command{(view.search ?? view.client) && `, but not only for this ${view.search ? "search" : "device"}`}: <code>{commandOf(view)}</code>
       </p>
     </>
   );

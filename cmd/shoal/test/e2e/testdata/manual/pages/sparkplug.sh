@@ -25,7 +25,7 @@ for type in DBIRTH DDATA; do as edge-1 pub -t spBv1.0/plant/$type/edge-1/press -
 printed '^OK'
 printed '^spBv1.0/plant/DDATA/edge-1/press +temp +21\.5'
 as edge-1 pub -t spBv1.0/plant/DDEATH/edge-1/press -n
-says '^PROBLEM.*stale' shoal readings 'spBv1.0/#' --max temp=80 --window 5m
+says '^PROBLEM.*stale' shoal readings 'spBv1.0/#' --max temp=80
 
 #: before >postgres.url
 start_postgres

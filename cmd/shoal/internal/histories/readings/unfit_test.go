@@ -1,0 +1,113 @@
+package readings
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func limitsOf(fields ...string) Limits {
+	all := Limits{}
+	for _, field := range fields {
+		all[field] = Bounds{Max: new(80.0)}
+	}
+	return all
+}
+
+// TestUnfitRowsCannotBeChecked: the advice names a second threshold and an exclusion, and each of them ends that.
+func TestUnfitRowsCannotBeChecked(t *testing.T) {
+	for _, c := range []struct {
+		name, filter, field string
+		level               int
+		messages            []string
+		second, excluded    string
+	}{
+		{"JSON beside bare numbers", "p/+/temp", "", 0, []string{"p/a/temp 21", `p/b/temp {"seq":1,"value":95}`}, "value", "p/b/temp"},
+		{"a bare number beside JSON", "p/+/temp", "temp", 0, []string{`p/a/temp {"temp":21}`, "p/b/temp 95"}, "", "p/b/temp"},
+		{"JSON in a row", "p/#", "temp", 2, []string{"p/a/temp 21", `p/b/temp {"value":95}`}, "temp.value", "p/b/temp"},
+		{"a nested field", "p/+", "temp", 0, []string{`p/a {"temp":21}`, `p/b {"data":{"temp":95},"case":{"temp":30}}`}, "data.temp", "p/b"},
+		{"a nested batch", "p/+", "temp", 0, []string{`p/a {"temp":21}`, `p/b {"data":[{"ts":1,"temp":60},{"ts":2,"temp":95}]}`}, "data.temp", "p/b"},
+		{"a subtopic", "p/#", "temp", 2, []string{"p/a/temp 21", "p/b/rpm 1", `p/b/data {"temp":95}`}, "data.temp", "p/b/data"},
+		{"an update", "p/+", "temp", 0, []string{`p/a {"temp":21}`, `p/b {"temp":21}`, `p/b {"data":{"temp":95}}`}, "data.temp", "p/b"},
+		{"an update in a row", "p/#", "x.temp", 2, []string{`p/a/x {"temp":21}`, `p/b/x {"temp":21}`, `p/b/x {"x":{"temp":95}}`}, "x.x.temp", "p/b/x"},
+	} {
+		for _, window := range []time.Duration{0, DefaultWindow} {
+			synctest.Test(t, func(t *testing.T) {
+				h := historyOf("h", "#", c.messages...)
+				q := Query{Filter: c.filter, GroupLevel: c.level, Limits: limitsOf(c.field), Window: window, Only: "marked"}
+				l, advice := awaitList(t, q, h), ""
+				for _, r := range l.Items {
+					for _, v := range r.Values {
+						if v.Unchecked {
+							advice += v.Advice
+						}
+					}
+				}
+				want := fmt.Sprintf("--max %s, or leave it out with --exclude %s", strings.TrimPrefix(c.second+"=80", "="), c.excluded)
+				if l.Unchecked != 1 || l.Skipped != 0 || !strings.HasSuffix(advice, want) {
+					t.Errorf("%s: %s with %d unchecked, %d skipped and the advice %q", c.name, text(l), l.Unchecked, l.Skipped, advice)
+				}
+				both := q
+				both.Limits = limitsOf(c.field, c.second)
+				if l := awaitList(t, both, h); l.Unchecked != 0 || l.Outside != 1 {
+					t.Errorf("%s: with a second threshold, %s", c.name, text(l))
+				}
+				q.Exclude = []string{c.excluded}
+				if l := awaitList(t, q, h); len(l.Items) != 0 {
+					t.Errorf("%s: with the exclusion, %s", c.name, text(l))
+				}
+			})
+		}
+	}
+}
+
+func TestOtherRowsPass(t *testing.T) {
+	for _, c := range []struct {
+		filter, field string
+		level         int
+		messages      []string
+	}{
+		{"p/#", "", 0, []string{"p/a/temp 21", `p/a/info {"v":95}`}},
+		{"p/+", "", 0, []string{"p/a 21", `p/b {"v":95}`}},
+		{"p/+/data", "temp", 0, []string{`p/a/data {"temp":21}`, `p/b/data {"rpm":95}`}},
+		{"p/#", "temp", 0, []string{`p/a {"temp":21,"case":{"temp":95}}`, `p/a {"rpm":95}`}},
+		{"p/#", "temp", 2, []string{"p/a/temp 21", "p/a/motor/temp 95"}},
+	} {
+		l := list(t, Query{Filter: c.filter, GroupLevel: c.level, Limits: limitsOf(c.field)}, historyOf("h", "#", c.messages...))
+		if l.Unchecked+l.Outside != 0 {
+			t.Errorf("%q: %s", c.messages, text(l))
+		}
+	}
+}
+
+// TestRowInTwoHistoriesFits: one of them lacks the field, and the other has it.
+func TestRowInTwoHistoriesFits(t *testing.T) {
+	a, b := historyOf("a", "p/+/temp", "p/1/temp 21"), historyOf("b", "p/+/data", `p/1/data {"temp":30}`, `p/2/data {"temp":95}`)
+	if l := list(t, Query{GroupLevel: 2, Limits: limitsOf("temp"), Only: "marked"}, a, b); len(l.Items) != 1 || l.Items[0].Topic != "p/2" {
+		t.Error(text(l))
+	}
+}
+
+// previousRelease has leaders that skip the rows which a threshold does not fit.
+type previousRelease struct{ testCluster }
+
+func (c previousRelease) Ask(ctx context.Context, node string, p Part) (Answer, error) {
+	a, err := c.testCluster.Ask(ctx, node, p)
+	a.KnowsUnfit, a.Skipped, a.Unchecked = false, a.Skipped+a.Unchecked, 0
+	return a, err
+}
+
+func TestPreviousReleasePassesNoUnfitRow(t *testing.T) {
+	s := New(previousRelease{testCluster{historyOf("h", "#", "p/a/temp 21", `p/b/temp {"v":95}`, `q/a {"data":{"temp":95}}`)}})
+	for _, c := range []struct {
+		filter, field string
+		isComplete    bool
+	}{{"p/+/temp", "", false}, {"q/#", "temp", false}, {"p/#", "", true}, {"p/a/temp", "", true}} {
+		if l, err := s.List(t.Context(), Query{Filter: c.filter, Limits: limitsOf(c.field), Limit: 9}); err != nil || l.IsComplete() != c.isComplete {
+			t.Errorf("%+v: %q, %v", c, l.Problems, err)
+		}
+	}
+}
