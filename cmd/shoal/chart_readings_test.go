@@ -51,8 +51,8 @@ func TestChartWatchesReadingsAsTheManual(t *testing.T) {
 		}
 		return endpoint, file
 	}
-	expectRules(readingRules, "")
-	endpoint, file := expectRules(windowRules, ", windowSeconds: 300")
+	expectRules(readingRules, ", windowSeconds: 0")
+	endpoint, file := expectRules(windowRules, "")
 	blocks := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(read(t, "../../docs/reference/alarms.md")), -1)
 	job := charttest.Values([]byte(blocks[0][1]))["scrape_configs"].([]any)[0]
 	for inChart, inManual := range map[string]string{"path": "metrics_path", "params": "params", "interval": "scrape_interval"} {
@@ -79,8 +79,10 @@ func TestChartTakesLimitsOfReadings(t *testing.T) {
 	}
 	for _, values := range []string{
 		"metrics: {readings: {enabled: true}}", "metrics: {readings: {limits: [{field: temp}]}}", "metrics: {readings: {limits: [{max: 1}]}}",
-		"metrics: {readings: {groupLevel: 33}}", "httpAPI: {existingSecret: api}\nmetrics: {readings: {enabled: true, maxAgeSeconds: 60}}",
+		"metrics: {readings: {groupLevel: 33}}", "metrics: {readings: {windowSeconds: 5m}}",
+		"httpAPI: {existingSecret: api}\nmetrics: {readings: {enabled: true, maxAgeSeconds: 60}}",
 		"metrics: {readings: {windowSeconds: 86401}}", "httpAPI: {existingSecret: api}\nmetrics: {readings: {enabled: true, windowSeconds: 60}}",
+		"httpAPI: {existingSecret: api}\nmetrics: {readings: {enabled: true, windowSeconds: 14, limits: [{field: t, max: 1}]}}",
 	} {
 		if _, err := renderChart(values); err == nil {
 			t.Errorf("the chart takes %s", values)
@@ -89,18 +91,21 @@ func TestChartTakesLimitsOfReadings(t *testing.T) {
 	if endpoint, _ := readingsChart(t, "filter: a"); fmt.Sprint(valueAt(endpoint, "params")) != "map[filter:[a]]" {
 		t.Errorf("without options, the parameters are %v", valueAt(endpoint, "params"))
 	}
-	if _, rules := readingsChart(t, "silentSeconds: 0, maxAgeSeconds: 60, limits: [{field: t, min: 1}]"); strings.Contains(alertsOf(rules)["ShoalReadingUnchecked"], "silence") {
+	if _, rules := readingsChart(t, "silentSeconds: 0, windowSeconds: 0, maxAgeSeconds: 60, limits: [{field: t, min: 1}]"); strings.Contains(alertsOf(rules)["ShoalReadingUnchecked"], "silence") {
 		t.Errorf("without an alert for silence, that hides old values: %q", alertsOf(rules))
 	}
 	if _, rules := readingsChart(t, "silentSeconds: 0, windowSeconds: 60, limits: [{field: t, min: 1}]"); strings.Contains(alertsOf(rules)["ShoalReadingUnchecked"], "silence") ||
 		alertsOf(rules)["ShoalReadingOutside"] != "shoal:reading_min:held{"+ownReadings+`, field="t"} < 1` {
 		t.Errorf("with a window and a lower threshold, the alerts are %q", alertsOf(rules))
 	}
+	if endpoint, _ := readingsChart(t, "windowSeconds: 15, limits: [{field: t, min: 1}]"); fmt.Sprint(valueAt(endpoint, "params.window")) != "[15s]" {
+		t.Errorf("with a window, the parameters are %v", valueAt(endpoint, "params"))
+	}
 	if _, rules := readingsChart(t, "silentSeconds: 0"); len(alertsOf(rules)) != 1 || alertsOf(rules)["ShoalReadingsIncomplete"] == "" {
 		t.Errorf("without limits and silence, the alerts are %q", alertsOf(rules))
 	}
 
-	endpoint, rules := readingsChart(t, `existingSecret: reader, silentSeconds: 1000000, limits: [{field: 'a\.b"', min: 0, max: 2000000.5, topicRegex: 'p/\d+'}, {field: "", min: -1}, {field: "", max: 1}]`)
+	endpoint, rules := readingsChart(t, `existingSecret: reader, windowSeconds: 0, silentSeconds: 1000000, limits: [{field: 'a\.b"', min: 0, max: 2000000.5, topicRegex: 'p/\d+'}, {field: "", min: -1}, {field: "", max: 1}]`)
 	if got := fmt.Sprintf("%q %v", valueAt(endpoint, "params.field"), valueAt(endpoint, "authorization.credentials.name")); got != `["a\\.b\"" ""] reader` {
 		t.Errorf("the fields and the secret are %s", got)
 	}

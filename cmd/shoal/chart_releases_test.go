@@ -268,6 +268,15 @@ func TestChartKeepsSingleValuesOfReleases(t *testing.T) {
 	checkValuesOfReleases(t, singleValues)
 }
 
+// withFormerWindow takes the step of the change log for those who want to check only the latest readings.
+func withFormerWindow(values map[string]any) map[string]any {
+	metrics, _ := values["metrics"].(map[string]any)
+	if readings, ok := metrics["readings"].(map[string]any); ok && readings["windowSeconds"] == nil {
+		readings["windowSeconds"] = 0
+	}
+	return values
+}
+
 // checkValuesOfReleases tries each whole file, and the parts that split makes of it.
 func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 	t.Parallel()
@@ -289,7 +298,7 @@ func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 					continue // the release refused it alone
 				}
 				must(err)
-				now, err := renderChart(inYAML(withNewNames(charttest.Values([]byte(values)))))
+				now, err := renderChart(inYAML(withFormerWindow(withNewNames(charttest.Values([]byte(values))))))
 				if err != nil {
 					if values == string(whole) || !incomplete.MatchString(values) {
 						t.Errorf("%s %s: %.80s: %v", r.Version, file, values, err)

@@ -313,7 +313,7 @@ metrics:
     exclude: []  # Topic Filters, such as "plant/+/status" or a retired machine
     groupLevel: 0  # with 2, plant/oven-1/temp is the field temp of plant/oven-1
     limits: []  # such as {field: temp, min: 10, max: 80, topicRegex: "plant/oven-.*"}
-    windowSeconds: 0  # limits apply to every sample of this time, such as 300; 0 for only the latest
+    windowSeconds: auto  # limits apply to every sample of this time, at least 15; auto for 300, or what the history keeps; 0 for only the latest
     maxAgeSeconds: 0  # an older value with limits cannot be checked; 0 for any age
     silentSeconds: 600  # 0 for no such alert
     existingSecret: ""  # its "token" has the role read; httpAPI.existingSecret if empty

@@ -64,7 +64,7 @@ groups:
           summary: "{{ $labels.topic }} {{ $labels.field }} has been {{ $value }}"
           description: >-
             A sample in the window is outside its limits.
-            `shoal readings '{{ $labels.topic | reReplaceAll "(?s)#.*" "" | reReplaceAll "'" "'\\''" }}/#'` shows the latest value, and with your thresholds and --window the worst one.
+            `shoal readings '{{ $labels.topic | reReplaceAll "(?s)#.*" "" | reReplaceAll "'" "'\\''" }}/#'` shows the latest value, and with your thresholds the worst one.
 
       # A silent topic needs no second alert for its old values.
       - alert: ShoalReadingUnchecked
@@ -76,7 +76,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.topic }} {{ $labels.field }} cannot be checked"
-          description: A sample is no number or is too old, or its device is offline; the label reason of shoal_reading_window_unchecked says which. If the alert names no topic, no topic has a number in this field.
+          description: A sample is no number, is too old or has another name, or its device is offline; the label reason of shoal_reading_window_unchecked says which. If the alert names no topic, no topic has a number in this field.
 
       - alert: ShoalTopicSilent
         expr: shoal:topic_silence_seconds:held{job="shoal-readings"} > 600

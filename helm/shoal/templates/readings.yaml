@@ -19,8 +19,14 @@
 {{- $old := printf "shoal:reading_too_old:held{%s}" $own }}
 {{- if $readings.silentSeconds }}{{ $old = printf "(%s unless ignoring (field) %s)" $old $silent }}{{ end }}
 {{- $unchecked := list (printf "%s != %s" $all $all) (printf "shoal:reading_doubt:held{%s}" $own) $old }}
+{{- $window := "" }}
+{{- if has (kindOf $readings.windowSeconds) (list "invalid" "string") }}
+{{- $_ := unset $readings "windowSeconds" }}
+{{- if $readings.limits }}{{ $window = "auto" }}{{ end }}
+{{- end }}
+{{- with $readings.windowSeconds }}{{ $window = printf "%ds" (int64 .) }}{{ end }}
 {{- $file := "files/readings.yaml" }}
-{{- if $readings.windowSeconds }}
+{{- if $window }}
 {{- $file = "files/readings-window.yaml" }}
 {{- $old = printf "shoal:reading_unchecked:held{%s, reason=\"too_old\"}" $own }}
 {{- if $readings.silentSeconds }}{{ $old = printf "%s unless ignoring (field, reason) %s" $old $silent }}{{ end }}
@@ -40,9 +46,9 @@
 {{- range $end := list "min" "max" }}
 {{- if hasKey $limit $end }}
 {{- $test := printf "%s %s" (ternary "<" ">" (eq $end "min")) (toJson (get $limit $end)) }}
-{{- $series = printf "shoal:reading_%s:held{%s}" (ternary "value" $end (empty $readings.windowSeconds)) $labels }}
+{{- $series = printf "shoal:reading_%s:held{%s}" (ternary "value" $end (empty $window)) $labels }}
 {{- $outside = append $outside (printf "%s %s" $series $test) }}
-{{- if not $readings.windowSeconds }}
+{{- if not $window }}
 {{- $unchecked = append $unchecked (printf "max without (bound) (shoal:reading_rival_value:held{%s} %s)" $labels $test) }}
 {{- end }}
 {{- end }}
@@ -57,6 +63,9 @@
 {{- /* These replace the examples of the file. An alert without any is left out. */}}
 {{- $terms := dict "ShoalReadingOutside" $outside "ShoalReadingUnchecked" (ternary $unchecked list (not (empty $fields))) "ShoalTopicSilent" (ternary (list $silent) list (not (empty $readings.silentSeconds))) }}
 {{- $group := first (.Files.Get $file | replace "job=\"shoal-readings\"" $own | fromYaml).groups }}
+{{- if and $readings.windowSeconds (lt (int64 $readings.windowSeconds) (trimSuffix "s" $group.interval | int64)) }}
+{{- fail (printf "metrics.readings.windowSeconds is below the scrape interval of %s, so samples between two scrapes would not be checked. Raise it, or set it to auto" $group.interval) }}
+{{- end }}
 {{- $rules := list }}
 {{- range $rule := $group.rules }}
 {{- $name := get $rule "alert" }}
@@ -86,8 +95,8 @@ spec:
         {{- with $readings.exclude }}
         exclude: {{ toJson . }}
         {{- end }}
-        {{- with $readings.windowSeconds }}
-        window: ["{{ int64 . }}s"]
+        {{- with $window }}
+        window: [{{ quote . }}]
         {{- end }}
         {{- with $readings.maxAgeSeconds }}
         max_age: ["{{ int64 . }}s"]
