@@ -120,7 +120,7 @@ var floors = []floor{
 	// The commands. Only nodecmd and main can start a server.
 	inShoal("cli", "broker/filewatch ./config ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/plant", "broker/packet broker/transport ./mqttclient"),
-	inShoal("cli/migrate/userfile", "broker ./api/types").neverReaching(nodeAndDrivers...),
+	inShoal("cli/migrate/userfile", "broker ./api/types ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/migrate/mosquitto", targetParts+" broker/filewatch broker/topic ./config").neverReaching(nodeAndDrivers...),
 	inShoal("cli/definitions", "broker ./cli ./api/types ./config ./connector/target ./plan ./value").neverReaching(nodeAndDrivers...),
 	inShoal("cli/operate", features+processParts+" broker cluster/backup cluster/report cluster/task storage/durable proto ./api/types ./plan").neverReaching(apiAndDrivers...),

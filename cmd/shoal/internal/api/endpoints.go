@@ -38,6 +38,8 @@ type endpoint struct {
 	respond func(*Server, http.ResponseWriter, *request)
 	// hasLargeBody means that the body may be large and take partTimeout.
 	hasLargeBody bool
+	// isCompact means that the answer is not indented, which would slow an export down.
+	isCompact bool
 	// repeated are the parameters that may be given several times.
 	repeated []string
 	// admitsTenants means that the users of tenants may use the endpoint. isMounted means that it works with the names of
@@ -135,6 +137,12 @@ func (e endpoint) withRole(r Role) endpoint {
 // withMany returns the endpoint with parameters that may be repeated. They are not in Query.
 func (e endpoint) withMany(params ...string) endpoint {
 	e.repeated = params
+	return e
+}
+
+// compact returns the endpoint with isCompact.
+func (e endpoint) compact() endpoint {
+	e.isCompact = true
 	return e
 }
 
@@ -271,6 +279,8 @@ func (s *Server) handler(e *endpoint) func(http.ResponseWriter, *http.Request, T
 			writeError(w, by, err)
 		case e.isStream:
 			sendStream(s.closing, s.guard, e.role, w, r, answer.(eventStream))
+		case e.isCompact:
+			writeEncoded(w, answer, json.Marshal)
 		default:
 			writeJSON(w, answer)
 		}
@@ -310,7 +320,11 @@ func (s *Server) handleAPI(mux *http.ServeMux) {
 }
 
 func writeJSON(w http.ResponseWriter, v any) {
-	body, err := json.MarshalIndent(v, "", "  ")
+	writeEncoded(w, v, func(v any) ([]byte, error) { return json.MarshalIndent(v, "", "  ") })
+}
+
+func writeEncoded(w http.ResponseWriter, v any, encode func(any) ([]byte, error)) {
+	body, err := encode(v)
 	if err != nil {
 		writeProblem(w, err.Error(), http.StatusInternalServerError)
 		return

@@ -27,6 +27,7 @@ type Histories interface {
 	Remove(context.Context, histories.Removal) (histories.Status, error)
 	Messages(ctx context.Context, q histories.Query, limit int) (histories.Messages, error)
 	Stats(ctx context.Context, q histories.Query, field string, every time.Duration) (histories.Stats, error)
+	Samples(ctx context.Context, q histories.Query, fields []string, limit int) (histories.Samples, error)
 }
 
 var historyEndpoints = []endpoint{
@@ -36,7 +37,9 @@ var historyEndpoints = []endpoint{
 	post("/api/v1/history/change", changeHistory),
 	post("/api/v1/history/preview", previewHistory),
 	post("/api/v1/history/remove", removeHistory),
-	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter").forTenants(),
+	get("/api/v1/history/messages", readHistory, paged("name", "filter", "since", "until", "readings")...).withRole(Read).withMany("filter").compact().forTenants(),
+	get("/api/v1/history/samples", historySamples, paged("name", "filter", "since", "until", "field", "device", "csv", "time_zone")...).
+		withRole(Read).withMany("filter", "field").compact().forTenants(),
 	get("/api/v1/history/stats", historyStats, "name", "filter", "since", "until", "field", "device", "interval", "cursor").withRole(Read).withMany("filter").forTenants(),
 	get("/api/v1/readings", listReadings, paged("search", "filter", "client", "field", "silent_for", "limits", "only", "order", "problems_first", "monitor", "group_level", "exclude", "max_age", "window", "count")...).
 		withRole(Read).withMany("field", "exclude").forTenants(),
@@ -115,5 +118,19 @@ func readHistory(r *request) (histories.Messages, error) {
 func historyStats(r *request) (histories.Stats, error) {
 	return queryHistory(r, func(h Histories, q histories.Query) (histories.Stats, error) {
 		return h.Stats(r.Context(), q, r.query.Field, r.query.Interval)
+	})
+}
+
+func historySamples(r *request) (histories.Samples, error) {
+	return queryHistory(r, func(h Histories, q histories.Query) (histories.Samples, error) {
+		if r.query.zone != nil && !r.query.asCSV {
+			return histories.Samples{}, &Refusal{http.StatusBadRequest, "time_zone: is only for csv=true"}
+		}
+		fields := r.URL.Query()["field"]
+		page, err := h.Samples(r.Context(), q, fields, r.query.Limit)
+		if r.query.asCSV {
+			page.ToCSV(fields, r.query.zone)
+		}
+		return page, err
 	})
 }

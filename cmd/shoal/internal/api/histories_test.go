@@ -32,6 +32,9 @@ func (willingHistories) Messages(context.Context, histories.Query, int) (m histo
 func (willingHistories) Stats(context.Context, histories.Query, string, time.Duration) (s histories.Stats, err error) {
 	return
 }
+func (willingHistories) Samples(context.Context, histories.Query, []string, int) (s histories.Samples, err error) {
+	return
+}
 
 func (willingConnectors) Rewind(context.Context, connector.Rewind) (s connector.Status, err error) {
 	return

@@ -78,6 +78,9 @@ type Query struct {
 	Field        string
 	Interval     time.Duration
 	device       string
+	// asCSV asks for samples as CSV, and zone for their local times.
+	asCSV bool
+	zone  *time.Location
 
 	// These are those of readings.Query.
 	order         readings.Order
@@ -187,6 +190,13 @@ var parameters = map[string]func(q *Query, v string) error{
 		q.window, q.isWindowAuto, err = readings.ParseWindow(v)
 		return err
 	},
+	"time_zone": func(q *Query, v string) (err error) {
+		if q.zone, err = time.LoadLocation(v); err != nil || v == "Local" { // the zones of nodes may differ
+			return errors.New("want a time zone such as Europe/Berlin")
+		}
+		return nil
+	},
+	"csv":             boolParam(func(q *Query) *bool { return &q.asCSV }),
 	"monitor":         boolParam(func(q *Query) *bool { return &q.isMonitor }),
 	"problems_first":  boolParam(func(q *Query) *bool { return &q.problemsFirst }),
 	"readings":        boolParam(func(q *Query) *bool { return &q.withReadings }),

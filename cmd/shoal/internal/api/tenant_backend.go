@@ -284,6 +284,11 @@ func (t tenantHistories) Stats(ctx context.Context, q histories.Query, field str
 	return t.all.Histories.Stats(ctx, q, field, every)
 }
 
+func (t tenantHistories) Samples(ctx context.Context, q histories.Query, fields []string, limit int) (histories.Samples, error) {
+	q.Namespace = t.ns
+	return t.all.Histories.Samples(ctx, q, fields, limit)
+}
+
 type tenantReadings struct{ mount }
 
 func (t tenantReadings) List(ctx context.Context, q readings.Query) (readings.List, error) {

@@ -13,6 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // TestYAML: the keys are those of JSON, in their order, and texts stay texts.
@@ -58,7 +60,7 @@ func TestHidden(t *testing.T) {
 	}
 	for name, read := range map[string]func([]byte, any) error{asJSON.String(): json.Unmarshal, asYAML.String(): yaml.Unmarshal} {
 		var back []string
-		if err := read([]byte(name), &back); err != nil || len(back) != 1 || back[0] != text || strings.ContainsFunc(name, isHidden) {
+		if err := read([]byte(name), &back); err != nil || len(back) != 1 || back[0] != text || strings.ContainsFunc(name, value.IsHidden) {
 			t.Errorf("%q is read as %q, %v", name, back, err)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 )
@@ -91,7 +92,7 @@ func writeYAML(w io.Writer, v any) error {
 // clearJSONStyle removes the style of JSON from a document: braces, and quotes that are not needed.
 func clearJSONStyle(n *yaml.Node) {
 	empty := (n.Kind == yaml.MappingNode || n.Kind == yaml.SequenceNode) && len(n.Content) == 0
-	quoted := n.Kind == yaml.ScalarNode && (isYAMLBool(n.Value) || strings.ContainsFunc(n.Value, isHidden))
+	quoted := n.Kind == yaml.ScalarNode && (isYAMLBool(n.Value) || strings.ContainsFunc(n.Value, value.IsHidden))
 	if !empty && !quoted {
 		n.Style = 0
 	}

@@ -3,26 +3,18 @@ package cli
 import (
 	"fmt"
 	"io"
-	"strconv"
-	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
 // MQTT clients choose their identifiers, topics and payloads. These may have characters that change
 // the terminal of whoever reads them, or that hide others. This file escapes such characters for
 // commands and logs.
 
-// isHidden reports whether a character is neither visible nor the end of a line.
-func isHidden(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }
-
 // Visible replaces hidden characters by their escapes.
-func Visible(text string) string {
-	return escape(text, func(r rune) string {
-		quoted := strconv.QuoteRune(r)
-		return quoted[1 : len(quoted)-1]
-	})
-}
+func Visible(text string) string { return value.Visible(text) }
 
 // JSONWriter returns a writer for JSON, which it passes on to w with all hidden characters escaped.
 // Package encoding/json escapes only those below U+0020. Each Write must end with a whole
@@ -32,7 +24,7 @@ func JSONWriter(w io.Writer) io.Writer { return jsonWriter{w} }
 type jsonWriter struct{ w io.Writer }
 
 func (j jsonWriter) Write(p []byte) (int, error) {
-	text := escape(string(p), func(r rune) string {
+	text := value.EscapeHidden(string(p), func(r rune) string {
 		if high, low := utf16.EncodeRune(r); high != unicode.ReplacementChar {
 			return fmt.Sprintf(`\u%04x\u%04x`, high, low)
 		}
@@ -46,21 +38,5 @@ func (j jsonWriter) Write(p []byte) (int, error) {
 
 // escapeYAML escapes hidden characters in YAML. They must be between double quotes.
 func escapeYAML(text []byte) string {
-	return escape(string(text), func(r rune) string { return fmt.Sprintf(`\U%08X`, r) })
-}
-
-// escape replaces each hidden character r by as(r).
-func escape(text string, as func(rune) string) string {
-	if !strings.ContainsFunc(text, isHidden) {
-		return text
-	}
-	var b strings.Builder
-	for _, r := range text {
-		if isHidden(r) {
-			b.WriteString(as(r))
-		} else {
-			b.WriteRune(r)
-		}
-	}
-	return b.String()
+	return value.EscapeHidden(string(text), func(r rune) string { return fmt.Sprintf(`\U%08X`, r) })
 }

@@ -37,7 +37,7 @@ type Query struct {
 	Cursor       string
 	// WithReadings asks for Message.Readings.
 	WithReadings bool
-	// Device selects the readings of one device for statistics, unless it is "".
+	// Device selects the readings of one device for statistics and samples, unless it is "".
 	Device string
 	// Namespace, unless it is nil, selects the messages of a tenant. The query and the answer have its names.
 	Namespace *topic.Namespace
@@ -50,27 +50,37 @@ type Progress struct {
 	// Missed: messages of any topic that this page has skipped: they were removed after the first page, or no replica can read
 	// them. For a tenant it is at most 1.
 	Missed uint64 `json:"missed,omitempty"`
+	Coverage
 }
 
 var errCursor = Invalid{errors.New("cursor: want the value of next in the previous answer, for the same history")}
 
-// open returns the cursor at which a query begins or goes on, and the keys of its history.
-func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, *payload.Keys, error) {
+// selection is a query that has been opened.
+type selection struct {
+	query *Query
+	// cursor is where it begins or goes on.
+	cursor  *shoalpb.HistoryCursor
+	history *shoalpb.HistoryInfo
+	keys    *payload.Keys
+}
+
+// open checks a query, and finds its history.
+func (s *Service) open(ctx context.Context, q *Query) (*selection, error) {
 	if len(q.Filters) > 0 {
 		if err := history.CheckFilters(q.Filters); err != nil {
-			return nil, nil, Invalid{fmt.Errorf("filter: %w", err)}
+			return nil, Invalid{fmt.Errorf("filter: %w", err)}
 		}
 	}
 	if !q.Until.IsZero() && !q.Since.Before(q.Until) {
-		return nil, nil, Invalid{fmt.Errorf("until %s: want a time after %s", q.Until.Format(time.RFC3339), q.Since.Format(time.RFC3339))}
+		return nil, Invalid{fmt.Errorf("until %s: want a time after %s", q.Until.Format(time.RFC3339), q.Since.Format(time.RFC3339))}
 	}
 	i, err := s.node.FindHistory(ctx, q.Name)
 	if err != nil || i == nil || definition.InTenant(i, q.Namespace) == nil {
-		return nil, nil, cmp.Or(err, notFound(q.Name))
+		return nil, cmp.Or(err, notFound(q.Name))
 	}
 	keys, err := s.keysOf(ctx, q, i)
 	if err != nil {
-		return nil, nil, fmt.Errorf("read the keys of history %s: %w", q.Name, err)
+		return nil, fmt.Errorf("read the keys of history %s: %w", q.Name, err)
 	}
 	c := &shoalpb.HistoryCursor{Id: i.State.Id, Offset: i.First, End: new(uint64(math.MaxUint64)), SinceUs: uint64(max(q.Since.UnixMicro(), 0))}
 	if !q.Until.IsZero() {
@@ -79,10 +89,24 @@ func (s *Service) open(ctx context.Context, q *Query) (*shoalpb.HistoryCursor, *
 	if q.Cursor != "" {
 		data, err := base64.RawURLEncoding.DecodeString(q.Cursor)
 		if c.Reset(); err != nil || c.UnmarshalVT(data) != nil || c.Id != i.State.Id || c.End == nil {
-			return nil, nil, errCursor
+			return nil, errCursor
 		}
 	}
-	return &shoalpb.HistoryCursor{Name: q.Name, Filters: q.mount(q.Filters), Id: c.Id, Offset: c.Offset, End: c.End, SinceUs: max(c.SinceUs, q.firstUs()), UntilUs: c.UntilUs}, keys, nil
+	c = &shoalpb.HistoryCursor{Name: q.Name, Filters: q.mount(q.Filters), Id: c.Id, Offset: c.Offset, End: c.End, SinceUs: max(c.SinceUs, q.firstUs()), UntilUs: c.UntilUs}
+	return &selection{q, c, i, keys}, nil
+}
+
+// scanQuery is scanInTenant, and also says what the answer lacks.
+func (s *Service) scanQuery(ctx context.Context, x *selection, most int, take func(*shoalpb.Message) bool) (Progress, error) {
+	i, asked := x.history, period{x.cursor.SinceUs, cmp.Or(x.cursor.UntilUs, forever)}
+	p, err := s.scanInTenant(ctx, x.query, x.cursor, most, take)
+	if err == nil && p.Missed > 0 { // the history has lost them since, or this scan has found the bad file
+		i, err = s.find(ctx, x.query.Name)
+	}
+	if err == nil && (x.query.Cursor == "" || p.Missed > 0) {
+		p.Coverage = coverageOf(i, x.query, asked)
+	}
+	return p, err
 }
 
 func cursorText(c *shoalpb.HistoryCursor, offset uint64) string {
@@ -155,15 +179,15 @@ type Messages struct {
 
 // Messages returns up to limit messages of a query.
 func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messages, err error) {
-	page.Items = []Message{}
-	c, keys, err := s.open(ctx, &q)
+	page.Items = make([]Message, 0, limit)
+	selected, err := s.open(ctx, &q)
 	if err != nil {
 		return page, err
 	}
-	reader := payload.Reader{Keys: keys}
+	reader := payload.Reader{Keys: selected.keys}
 	var failure error
 	bytes := 0
-	page.Progress, err = s.scanInTenant(ctx, &q, c, limit, func(m *shoalpb.Message) bool {
+	page.Progress, err = s.scanQuery(ctx, selected, limit, func(m *shoalpb.Message) bool {
 		if bytes += m.SizeVT(); bytes > maxPageBytes && len(page.Items) > 0 {
 			return false
 		}
@@ -185,7 +209,7 @@ func (s *Service) Messages(ctx context.Context, q Query, limit int) (page Messag
 		if q.WithReadings {
 			var birth *payload.Birth
 			if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
-				if birth, failure = s.births.at(ctx, c, t, m.History.Offset, q.firstUs()); failure != nil {
+				if birth, failure = s.births.at(ctx, selected.cursor, t, m.History.Offset, q.firstUs()); failure != nil {
 					return false
 				}
 			}

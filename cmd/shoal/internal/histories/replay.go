@@ -69,6 +69,7 @@ type Replay struct {
 	Remaining *uint64 `json:"remaining,omitempty"`
 	// QueueLength counts the messages that the client has not acknowledged, replayed or live.
 	QueueLength uint64 `json:"queue_length"`
+	Coverage
 }
 
 // IsActive reports whether the replay has yet to end.
@@ -79,10 +80,11 @@ func (s *Service) StartReplay(ctx context.Context, q Query, client string) (Repl
 	if !s.node.View.Features().Replays {
 		return Replay{}, Conflict{errors.New(`a replay needs the new release on all nodes: finish the upgrade, see "shoal cluster status"`)}
 	}
-	c, _, err := s.open(ctx, &q)
+	selected, err := s.open(ctx, &q)
 	if err != nil {
 		return Replay{}, err
 	}
+	c := selected.cursor
 	i, err := s.persistentSession(ctx, client, q.Namespace, true)
 	if err != nil {
 		return Replay{}, err
@@ -108,7 +110,9 @@ func (s *Service) StartReplay(ctx context.Context, q Query, client string) (Repl
 	case err != nil:
 		return Replay{}, err
 	}
-	return s.Replay(ctx, client, q.Namespace)
+	r, err := s.Replay(ctx, client, q.Namespace)
+	r.Coverage = coverageOf(selected.history, &q, period{c.SinceUs, cmp.Or(c.UntilUs, forever)})
+	return r, err
 }
 
 // firstPage returns a page with at most one message. It may have none, although more follow.

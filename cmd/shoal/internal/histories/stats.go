@@ -4,17 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/message/sparkplug"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // maxIntervals bounds a page of statistics.
@@ -83,48 +79,28 @@ func (all Intervals) Sorted() []Interval {
 
 // Stats returns minimum, mean and maximum of a field, for each topic and interval. Package payload has the names of fields.
 func (s *Service) Stats(ctx context.Context, q Query, name string, every time.Duration) (page Stats, err error) {
-	field, err := payload.ParseField(name)
+	field, err := parseField(name)
 	if err != nil {
-		return page, Invalid{fmt.Errorf("field %.100q: %w", name, err)}
+		return page, err
 	}
 	if every < time.Millisecond {
 		return page, Invalid{errors.New("interval: want a time of 1ms or more, such as 5m")}
 	}
-	c, keys, err := s.open(ctx, &q)
+	scan, err := s.openFields(ctx, &q)
 	if err != nil {
 		return page, err
 	}
-	asked := &shoalpb.HistoryCursor{Filters: c.Filters}
-	c.Filters = q.mount(withBirths(q.Filters))
-	sum := summer{name: name, device: q.Device, stepUs: uint64(every.Microseconds()), page: &page, all: Intervals{}, untilUs: math.MaxUint64}
-	if keys.HasTime() {
-		sum.selectByTime(c, q.Cursor == "")
-	}
-	reader := payload.Reader{Keys: keys}
-	var failure error
-	page.Progress, err = s.scanInTenant(ctx, &q, c, math.MaxInt, func(m *shoalpb.Message) bool {
-		topic := m.Topic
-		var birth *payload.Birth
-		if t, ok := sparkplug.ParseTopic(m.Topic); ok && t.IsData() {
-			if birth, failure = s.births.at(ctx, c, t, m.History.Offset, q.firstUs()); failure != nil {
-				return false
-			}
-		} else if ok && t.IsBirth() && history.Selects(asked, payload.DataTopic(t)) {
-			topic = payload.DataTopic(t)
-		}
-		reader.ArrivalUs = m.ReceivedUs
-		topic, _ = q.Namespace.Unmount(topic)
-		return sum.add(topic, m.ReceivedUs, reader.Find(m.Topic, m.Payload, &field, birth))
-	})
+	sum := summer{scan: scan, name: name, stepUs: uint64(every.Microseconds()), page: &page, all: Intervals{}}
+	page.Progress, err = s.scanFields(ctx, scan, math.MaxInt, func(topic string) bool { return sum.add(topic, scan.find(&field)) })
 	page.Items = sum.all.Sorted()
-	return page, cmp.Or(err, failure)
+	return page, err
 }
 
 // summer makes a page of statistics.
 type summer struct {
-	name, device string
-	// It takes the samples with sinceUs <= time < untilUs.
-	sinceUs, untilUs, stepUs uint64
+	scan   *fieldScan
+	name   string
+	stepUs uint64
 
 	page  *Stats
 	all   Intervals
@@ -132,33 +108,19 @@ type summer struct {
 	parts []Interval // a buffer
 }
 
-// selectByTime lets a cursor go on to the late samples of its range. That of a later page does so already.
-func (s *summer) selectByTime(c *shoalpb.HistoryCursor, isFirstPage bool) {
-	lateUs := uint64(payload.MaxLateness.Microseconds())
-	if s.sinceUs = c.SinceUs; c.UntilUs == 0 {
-		return
-	}
-	if isFirstPage {
-		c.UntilUs += lateUs
-	}
-	s.untilUs = c.UntilUs - min(lateUs, c.UntilUs)
-}
-
 // add takes all readings of a message, or none if the page is full.
-func (s *summer) add(topic string, arrivalUs uint64, readings []payload.Reading) bool {
+func (s *summer) add(topic string, readings []payload.Reading) bool {
 	isFull, hasNumber, tooLate := len(s.all) >= maxIntervals || s.bytes > maxPageBytes, false, uint64(0)
 	s.parts = s.parts[:0]
 	for i := range readings {
 		r := &readings[i]
 		n, _ := r.Value()
-		us := cmp.Or(r.TimeUs(), arrivalUs)
+		us, isTooLate := s.scan.place(r)
 		switch hasNumber = hasNumber || !math.IsNaN(n); {
-		case math.IsNaN(n) || s.device != "" && r.Device() != s.device:
-		case payload.IsTooLate(us, arrivalUs):
-			if arrivalUs < s.untilUs {
-				tooLate++
-			}
-		case s.sinceUs <= us && us < s.untilUs:
+		case math.IsNaN(n):
+		case isTooLate:
+			tooLate++
+		case us != 0:
 			x := Interval{Topic: topic, Device: r.Device(), Start: time.UnixMicro(int64(us - us%s.stepUs)).UTC(), Count: 1, Min: n, Mean: n, Max: n}
 			if r.Name != s.name {
 				x.Item = r.Name[:min(len(r.Name), payload.MaxNameBytes)]
@@ -174,19 +136,8 @@ func (s *summer) add(topic string, arrivalUs uint64, readings []payload.Reading)
 		s.all.Add(x)
 		s.bytes += (len(s.all) - before) * (len(x.Topic) + len(x.Device) + len(x.Item))
 	}
-	if s.page.TooLate += tooLate; !hasNumber && arrivalUs < s.untilUs {
+	if s.page.TooLate += tooLate; !hasNumber && s.scan.cameInRange() {
 		s.page.WithoutNumber++
 	}
 	return true
-}
-
-// withBirths adds filters for the births of Sparkplug B, which have the first values of the topics for data.
-func withBirths(filters []string) []string {
-	all := slices.Clone(filters)
-	for _, f := range filters {
-		if births := sparkplug.ChangeType(f, "DATA", "BIRTH"); births != f && (strings.Contains(f, "spBv1.0/") || strings.HasPrefix(f, "+/")) {
-			all = append(all, births)
-		}
-	}
-	return all
 }

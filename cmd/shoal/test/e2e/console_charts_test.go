@@ -273,13 +273,20 @@ func (rows chartRows) count() (n int) {
 	return n
 }
 
-// exported exports the first chart, and returns the file's rows. The browser saves nothing.
+// download clicks on a button, and returns the text of its file. The browser saves nothing.
+func (p *consolePage) download(button string) string {
+	p.t.Helper()
+	p.run(`window.saved = undefined; URL.createObjectURL = (blob) => (window.saved = blob, "blob:");
+		HTMLAnchorElement.prototype.click = function () { this.download || HTMLElement.prototype.click.call(this) }`)
+	p.click(button)
+	p.find("the file", "window.saved !== undefined", "")
+	return p.run("saved.text()")
+}
+
+// exported exports the points of the first chart, and returns the file's rows.
 func (p *consolePage) exported() (rows chartRows) {
 	p.t.Helper()
-	p.run(`URL.createObjectURL = (blob) => (window.saved = blob, "blob:");
-		HTMLAnchorElement.prototype.click = function () { this.download || HTMLElement.prototype.click.call(this) }`)
-	p.click("Export CSV")
-	records, err := csv.NewReader(strings.NewReader(p.run("saved.text()"))).ReadAll()
+	records, err := csv.NewReader(strings.NewReader(p.download("Export points"))).ReadAll()
 	must(p.t, err)
 	if head := strings.Join(records[0], ","); head != "topic,field,start,count,min,mean,max" {
 		p.t.Fatalf("the file begins with %q", head)

@@ -396,6 +396,7 @@ func TestHistoryFiles(t *testing.T) {
 		expectRuns(t, r, fmt.Sprintf("0-%d %d-299", from-1, to))
 		expectFailure(t, p, fmt.Sprintf("No replica can read %d messages of history h", to-from), "health")
 		expectFailure(t, p, "may be incomplete", "history", "read", "h")
+		expectGap(t, p, "history h has a file that no replica can read")
 		expectOutput(t, p, "1, with 0 messages", "backup", "--histories=false", filepath.Join(t.TempDir(), "plain")) // a clean session is in no backup
 		expectOutput(t, p, fmt.Sprintf("1, with %d messages", 300-to+from), "backup", filepath.Join(t.TempDir(), "backup"))
 	})
@@ -529,6 +530,8 @@ func (d *described) askHistories(p *node) {
 	}
 	for path, status := range map[string]int{
 		"?name=h": 200, "?name=g": 404, "": 400, "/messages?name=h&since=-1h": 200, "/stats?name=h&interval=1m": 200, "/stats?name=h": 400,
+		"/samples?name=h&field=&since=-1h": 200, "/samples?name=h": 400, "/samples?name=h&field=a&field=a": 400, "/samples?name=h&field=a&cursor=.1": 400,
+		"/samples?name=h&field=a&csv=true&time_zone=Mars": 400, "/samples?name=h&field=a&time_zone=UTC": 400,
 		"/messages?name=h&cursor=x": 400, "/messages?name=h&filter=%23/a": 400, "/messages?name=h&since=-1h&until=-2h": 400, "/stats?name=h&interval=1m&field=a[0": 400,
 	} {
 		d.ask(status, "GET", "/api/v1/history"+path, "", nil)

@@ -136,6 +136,7 @@ var answersForTenants = map[string]map[string]string{
 	"GET histories":          {"": `^{"items":\[{"name":"all","topics":\["ovens/#"\],"shard":"","node":"","messages":0,"bytes":0,[^}]*}\]}$`},
 	"GET history":            {"name=all": `"topics":\["ovens/#"\]`},
 	"GET history/messages":   {"name=all": `"topic":"ovens/1","publisher":"plc".*"topic":"ovens/mine".*"topic":"ovens/2","qos"`},
+	"GET history/samples":    {"name=all&field=temp": `"topic":"ovens/1","values":.*"topic":"ovens/mine"`},
 	"GET history/stats":      {"name=all&field=temp&interval=1h": `"topic":"ovens/1","start":"[^"]*","count":1,.*"topic":"ovens/mine"[^}]*}\]}$`},
 	"GET readings": {
 		"":              `"topic":"ovens/1".*"publisher":"plc","description":"mine hall".*"topics":3,.*"histories":\["all"\]`,

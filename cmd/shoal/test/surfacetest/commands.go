@@ -22,6 +22,10 @@ func (s Surface) addCommand(path string, cmd *cobra.Command) {
 		if keys.Lookup(f.Name) == nil || f.DefValue != "" { // a key has its default once, not in each command
 			s.addDefault(item, f.DefValue)
 		}
+		if f.Value.Type() == "stringArray" && f.DefValue == "[]" { // it takes whatever an empty string flag took
+			s.add(item, "string")
+			s.addDefault(item, "")
+		}
 		if f.Shorthand != "" {
 			s.add(item, "-"+f.Shorthand)
 		}

@@ -31,8 +31,8 @@ func parseAlignment(text string, now time.Time) (time.Time, error) {
 	if text = value.Trim(text); text == "" {
 		return time.Unix(0, 0).UTC(), nil
 	}
-	if zone := os.Getenv("TZ"); now.Location().String() == "UTC" && !namesUTC.MatchString(zone) { // Go falls back silently
-		return now, fmt.Errorf("TZ is %s, which names no time zone: want one such as America/Chicago", value.Quoted(zone))
+	if err := checkLocalZone(now); err != nil {
+		return now, err
 	}
 	start, isClock, err := times.Parse(text, now)
 	if _, notAge := times.Duration(text); notAge == nil {
@@ -45,6 +45,14 @@ func parseAlignment(text string, now time.Time) (time.Time, error) {
 		start = times.On(time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC), start, start.Location())
 	}
 	return start, nil
+}
+
+// checkLocalZone returns an error if TZ is wrong, because Go then falls back to UTC silently.
+func checkLocalZone(now time.Time) error {
+	if zone := os.Getenv("TZ"); now.Location().String() == "UTC" && !namesUTC.MatchString(zone) {
+		return fmt.Errorf("TZ is %s, which names no time zone: want one such as America/Chicago", value.Quoted(zone))
+	}
+	return nil
 }
 
 var namesUTC = regexp.MustCompile(`^:?((UTC|GMT)[+-]?0*)?$`)

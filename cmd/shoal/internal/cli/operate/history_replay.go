@@ -57,7 +57,8 @@ progress until the last message is queued, unless the client is offline at the s
 		case *status && *cancel, !starts && (*detach || len(*topics) > 0 || *times != timeRange{}):
 			return cli.Usage(errors.New("--status and --cancel each go alone with --to"))
 		case starts:
-			if r, err = a.startReplay(ctx, request, times); err == nil && !*detach && r.State != histories.ReplayWaiting {
+			r, err = a.startReplay(ctx, request, times)
+			if printCoverage(cmd.ErrOrStderr(), &r.Coverage); err == nil && !*detach && r.State != histories.ReplayWaiting {
 				r, err = a.followReplay(ctx, r)
 			}
 		default:

@@ -5,13 +5,13 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"regexp"
+	"slices"
 	"strings"
 	"text/tabwriter"
-	"unicode"
+	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // rowFormat says how a row looks in a table and in CSV.
@@ -20,6 +20,14 @@ type rowFormat[T any] struct {
 	tableRow  func(*T) string
 	csvHead   []string
 	csvRow    func(*T) []string
+}
+
+// withLocalTime returns f with a first column of CSV that a spreadsheet takes for a time.
+func (f rowFormat[T]) withLocalTime(at func(*T) time.Time) rowFormat[T] {
+	rest := f.csvRow
+	f.csvHead = slices.Concat([]string{spreadsheet.LocalTimeHead}, f.csvHead)
+	f.csvRow = func(x *T) []string { return slices.Insert(rest(x), 0, spreadsheet.LocalTime(at(x), time.Local)) }
+	return f
 }
 
 // rowWriter prints a list of any length page by page: as a table, a JSON array or CSV. It prints nothing before the
@@ -33,19 +41,19 @@ type rowWriter[T any] struct {
 }
 
 func newRowWriter[T any](out io.Writer, form string, f rowFormat[T]) *rowWriter[T] {
-	return &rowWriter[T]{rowFormat: f, out: bufio.NewWriter(out), form: form}
+	return &rowWriter[T]{rowFormat: f, out: bufio.NewWriterSize(out, 64<<10), form: form}
 }
 
 func (w *rowWriter[T]) write(rows []T) error {
 	table := tabwriter.NewWriter(w.out, 0, 0, 2, ' ', 0)
 	if !w.begun && (len(rows) > 0 || w.form != "table") {
-		// Without the byte order mark, Excel does not read UTF-8.
-		head := map[string]string{"json": "[", "csv": "\ufeff" + strings.Join(w.csvHead, ",") + "\r\n", "table": w.tableHead + "\n"}[w.form]
+		head := map[string]string{"json": "[", "csv": spreadsheet.Head(w.csvHead), "table": w.tableHead + "\n"}[w.form]
 		w.begun = true
-		fmt.Fprint(table, head)
-	}
-	if w.form != "table" {
-		table.Flush() // w.out keeps an error
+		if w.form == "table" {
+			fmt.Fprint(table, head)
+		} else {
+			w.out.WriteString(head) // w.out keeps an error
+		}
 	}
 	for i := range rows {
 		switch w.count++; w.form {
@@ -56,7 +64,7 @@ func (w *rowWriter[T]) write(rows []T) error {
 			}
 			fmt.Fprintf(cli.JSONWriter(w.out), "%s\n  %s", strings.Repeat(",", min(w.count-1, 1)), text)
 		case "csv":
-			fmt.Fprint(w.out, strings.Join(w.csvRow(&rows[i]), ","), "\r\n")
+			w.out.WriteString(spreadsheet.Line(w.csvRow(&rows[i])))
 		default:
 			fmt.Fprintln(table, w.tableRow(&rows[i]))
 		}
@@ -80,29 +88,5 @@ func clipLine(text string, bytes int) string {
 	return strings.ReplaceAll(text, "\n", `\n`)
 }
 
-// isPlainText reports whether text is harmless in a terminal, and survives in CSV.
-func isPlainText(text string) bool {
-	return !strings.ContainsFunc(strings.ReplaceAll(text, "\r\n", "\n"), func(r rune) bool { return !unicode.IsGraphic(r) && r != '\n' && r != '\t' })
-}
-
-// textCell returns a cell of CSV that a spreadsheet takes for text, also if it splits at semicolons.
-func textCell(text string) string {
-	if text == "" {
-		return ""
-	}
-	if !isPlainText(text) {
-		text = cli.Visible(text)
-	}
-	return userfile.TextCell(text)
-}
-
-// plainNumber matches the numbers that a spreadsheet keeps as they are.
-var plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$`)
-
-// payloadCell is textCell, except that a number stays one.
-func payloadCell(text string) string {
-	if len(text) <= 15 && plainNumber.MatchString(text) {
-		return text
-	}
-	return textCell(text)
-}
+// textCell returns a cell of CSV that a spreadsheet takes for text.
+func textCell(text string) string { return spreadsheet.Text(text) }

@@ -80,6 +80,8 @@ func Encloses(parent, child string) bool {
 type Field struct {
 	name  string
 	steps []step
+	// isPlain: the name has neither keys nor escapes, so it has only this spelling.
+	isPlain bool
 }
 
 // step selects a member or a position, or with isKey an item.
@@ -93,7 +95,7 @@ func ParseField(name string) (Field, error) {
 	if err := CheckFieldLength(name); err != nil {
 		return Field{}, err
 	}
-	f, begin := Field{name: name}, 0
+	f, begin := Field{name: name, isPlain: !strings.ContainsAny(name, `[]\`) && !strings.HasPrefix(name, ".")}, 0
 	cut := func(end int) error {
 		part := name[begin:end]
 		isKey := len(part) > 2 && part[0] == '[' && part[len(part)-1] == ']'

@@ -42,6 +42,7 @@ func (r *Reader) walkObject(name string, n node, depth int, c context, it *item)
 	r.steps += len(r.readings) - first
 	if o.quality != noDoubt {
 		o.quality.spoil(r.readings[first:])
+		r.hasDoubt = true
 	}
 	if o.ownUs != 0 {
 		r.giveTime(r.readings[first:], o.ownUs)

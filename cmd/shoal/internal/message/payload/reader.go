@@ -43,6 +43,8 @@ type Reader struct {
 	isCut bool
 	// namesVary: another payload of the same shape may have other fields.
 	namesVary bool
+	// hasDoubt: an object has a bad quality.
+	hasDoubt bool
 	// failure says why a part has not been read.
 	failure string
 	shape   []byte // a buffer

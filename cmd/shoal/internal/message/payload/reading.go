@@ -73,9 +73,24 @@ func (c *context) IsRepeat() bool { return c.isRepeat }
 // IsListed reports whether a reading lies in a list, of whatever kind.
 func (c *context) IsListed() bool { return c.isInItem || c.isBatched }
 
+// TimeInBatch orders the samples of a batch, in any unit. It is 0 outside of a batch, and if Keys name a time.
+func (c *context) TimeInBatch() float64 {
+	if !c.isBatched || c.TimeUs() != 0 {
+		return 0
+	}
+	return c.at
+}
+
 // Value returns the number, or NaN if there is none. The text is "" if the number says it all. So it stays for true, for
 // 21 °C, and for what is in quotes: "1.10" may be a version.
-func (r *Reading) Value() (number float64, text string) {
+func (r *Reading) Value() (number float64, text string) { return r.valueWith(shorten) }
+
+// WholeValue is Value with a text of any length.
+func (r *Reading) WholeValue() (number float64, text string) {
+	return r.valueWith(func(text string) string { return text })
+}
+
+func (r *Reading) valueWith(shorten func(string) string) (number float64, text string) {
 	text = r.value.text()
 	if r.Kind.IsMarker() || r.Kind == Untyped {
 		return math.NaN(), text

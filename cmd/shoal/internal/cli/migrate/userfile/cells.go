@@ -9,58 +9,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
-
-// A spreadsheet runs a cell that looks like a formula, and rewrites one that looks like a number or a
-// date. An apostrophe in front guards a cell from both.
-var (
-	formulaLike = regexp.MustCompile(`^['\s\p{Zs}]*[-=+@＝＋－＠]`)
-	valueLike   = regexp.MustCompile(`(?i)^['\s\p{Zs}]*([\d#%]|[.,(\p{Sc}] ?\d|(true|false|wahr|falsch)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d+$)`)
-)
-
-func needsGuard(text string) bool {
-	return formulaLike.MatchString(text) || valueLike.MatchString(text) || totalRow.MatchString(strings.TrimLeft(text, "'"))
-}
-
-// A spreadsheet that splits at semicolons or tabs does not see the quotes of a cell, so it begins a new one behind these
-// and behind a line break. A signed number there is harmless.
-var (
-	innerFormula = regexp.MustCompile(`[;\t\r\n]['"\s\p{Zs}]*[-=+@＝＋－＠]`)
-	signedNumber = regexp.MustCompile(`^[-+]\d+([.,]\d+)?($|[;\t\r\n])`)
-	addGuards    = strings.NewReplacer(";", ";'", "\t", "\t'", "\r\n", "\r\n'", "\r", "\r'", "\n", "\n'")
-	removeGuards = strings.NewReplacer(";'", ";", "\t'", "\t", "\r'", "\r", "\n'", "\n")
-)
-
-// replaceInner applies guards to the beginning of each formula within a text.
-func replaceInner(text string, guards *strings.Replacer) string {
-	var out strings.Builder
-	done := 0
-	for _, m := range innerFormula.FindAllStringIndex(text, -1) {
-		if !signedNumber.MatchString(text[m[1]-1:]) {
-			out.WriteString(text[done:m[0]] + guards.Replace(text[m[0]:m[1]]))
-			done = m[1]
-		}
-	}
-	return out.String() + text[done:]
-}
-
-// HasInnerFormula reports whether TextCell adds an apostrophe within text.
-func HasInnerFormula(text string) bool { return len(replaceInner(text, addGuards)) > len(text) }
-
-func guard(text string) string {
-	if text = replaceInner(text, addGuards); needsGuard(text) {
-		return "'" + text
-	}
-	return text
-}
-
-// unguard undoes guard. It keeps other apostrophes, as in 't Hooft.
-func unguard(text string) string {
-	if rest, ok := strings.CutPrefix(text, "'"); ok && needsGuard(rest) {
-		text = rest
-	}
-	return replaceInner(text, removeGuards)
-}
 
 // cutTextFormula reads ="007", with which other programs guard a cell.
 func cutTextFormula(text string) (string, bool) {
@@ -93,7 +43,7 @@ func parseName(text string) (string, error) {
 			return "", fmt.Errorf("%.40q looks like a value that a spreadsheet has rewritten: %s. If it is right, put ' before it", text, formatAsText)
 		}
 	}
-	return unguard(text), nil
+	return spreadsheet.Unguard(text), nil
 }
 
 func parsePassword(c cell, isPadded bool) (string, error) {

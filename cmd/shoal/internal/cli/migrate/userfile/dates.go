@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // DateOrder says whether the day or the month comes first in a date such as 01/02/2030. It is empty
@@ -37,7 +39,7 @@ var (
 func ParseEnd(text string) (time.Time, error) { return parseEnd(text, "") }
 
 func parseEnd(text string, order DateOrder) (time.Time, error) {
-	if text = unguard(text); text == "" || text == "-" || strings.EqualFold(text, "never") {
+	if text = spreadsheet.Unguard(text); text == "" || text == "-" || strings.EqualFold(text, "never") {
 		return time.Time{}, nil
 	}
 	if unixTime.MatchString(text) {
@@ -115,7 +117,7 @@ func normalDate(date string) string {
 
 // shownOrder returns the only order in which a date is valid, or "".
 func shownOrder(text string) DateOrder {
-	date, _, _ := splitTime(unguard(text))
+	date, _, _ := splitTime(spreadsheet.Unguard(text))
 	switch m := yearLast.FindStringSubmatch(date); {
 	case m != nil && number(m[1]) > 12 && number(m[3]) <= 12:
 		return DayFirst
@@ -127,7 +129,7 @@ func shownOrder(text string) DateOrder {
 
 // dateSign returns the sign between the numbers of a date that ends with its year, or "".
 func dateSign(text string) string {
-	date, _, _ := splitTime(unguard(text))
+	date, _, _ := splitTime(spreadsheet.Unguard(text))
 	if m := yearLast.FindStringSubmatch(date); m != nil {
 		return m[2]
 	}

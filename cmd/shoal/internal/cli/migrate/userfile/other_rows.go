@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // This file recognises the rows of a table that are no users.
@@ -77,7 +79,7 @@ func (t *table) checkCommentedOut(r row) error {
 // checkLoneName refuses a line of a table with one column that may have a password too.
 func checkLoneName(c cell) error {
 	text := strings.TrimSpace(c.text)
-	if _, isGuarded := cutTextFormula(text); isGuarded || c.isQuoted || !moreThanName.MatchString(unguard(text)) {
+	if _, isGuarded := cutTextFormula(text); isGuarded || c.isQuoted || !moreThanName.MatchString(spreadsheet.Unguard(text)) {
 		return nil
 	}
 	return errors.New("the header has only the column of names, but the row seems to have more than a name; if it is one, put quotes around it")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // SecretsHeader begins a file of generated secrets.
@@ -21,11 +22,11 @@ var generatedSecret = regexp.MustCompile(`^[A-Za-z0-9]{26}$`)
 // SecretLine returns a line of a file of generated secrets. Scripts read these files, so a name is
 // guarded only if a spreadsheet would run it.
 func SecretLine(user, secret string) string {
-	if formulaLike.MatchString(user) || HasInnerFormula(user) || unguard(user) != user {
-		user = guard(user)
+	if spreadsheet.HasFormula(user) || spreadsheet.Unguard(user) != user {
+		user = spreadsheet.Guard(user)
 	}
 	if strings.ContainsAny(user, `",;`) {
-		user = quote(user)
+		user = spreadsheet.Quote(user)
 	}
 	return user + "," + secret + "\n"
 }
@@ -47,7 +48,7 @@ func ReadSecrets(data []byte) (secrets map[string]string, complete int, err erro
 		switch {
 		case r.line == 1:
 		case len(r.cells) == 2 && generatedSecret.MatchString(r.cells[1].text):
-			secrets[unguard(r.cells[0].text)] = r.cells[1].text
+			secrets[spreadsheet.Unguard(r.cells[0].text)] = r.cells[1].text
 		case r.line == lastLine:
 			complete = last
 		default:

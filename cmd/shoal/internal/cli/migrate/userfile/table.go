@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // noHash stands in the column hash for a user that has no secret, and must not get one.
@@ -176,10 +177,7 @@ func (t *table) findDateOrders(text string) map[string]DateOrder {
 	return orders
 }
 
-var (
-	hashedTitle = regexp.MustCompile(`(?i)\((hash|salted|sha-?\d|md5|bcrypt|pbkdf|argon|encrypted)`)
-	totalRow    = regexp.MustCompile(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
-)
+var hashedTitle = regexp.MustCompile(`(?i)\((hash|salted|sha-?\d|md5|bcrypt|pbkdf|argon|encrypted)`)
 
 // statedBy has the property that a column sets, also with an empty cell. An empty password or hash changes no secret.
 var statedBy = [fieldCount]types.Properties{
@@ -221,7 +219,7 @@ func (t *table) readUser(u *User, r row) error {
 		return errors.New("the row has a password and a hash; want one of them")
 	case t.text(r, passwordField) != "" && t.text(r, saltField) != "":
 		return errors.New("the row has a salt, so its password is probably a hash: move it to the column of hashes, or remove the salt")
-	case u.NeedsSecret && totalRow.MatchString(t.text(r, nameField)):
+	case u.NeedsSecret && spreadsheet.IsTotal(t.text(r, nameField)):
 		return errors.New("this looks like a row of totals; if it is a user, put ' before the name")
 	}
 	return nil
@@ -248,7 +246,7 @@ func (t *table) readField(u *User, r row, f field) (err error) {
 		if c := t.cell(r, f); c.isQuoted {
 			text = c.text
 		}
-		u.Description = oneLine.Replace(unguard(text))
+		u.Description = oneLine.Replace(spreadsheet.Unguard(text))
 	case expiresField:
 		u.Expires, err = parseEnd(text, cmp.Or(t.dateOrder, t.shownOrders[dateSign(text)]))
 		if err != nil { // in a row whose cells have slipped, it may be a password
@@ -298,7 +296,7 @@ const groupSeparators = ",;|\n"
 
 // parseGroups reads names with separators between them, or a list in JSON.
 func parseGroups(text string) (groups []string, err error) {
-	if text = unguard(text); strings.HasPrefix(text, "[") {
+	if text = spreadsheet.Unguard(text); strings.HasPrefix(text, "[") {
 		if json.Unmarshal([]byte(text), &groups) != nil {
 			return nil, errors.New(`want names with commas between them, or a list such as ["a","b"]`)
 		}

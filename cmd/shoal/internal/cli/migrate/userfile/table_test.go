@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 func mustRead(t testing.TB, text string, o Options) *File {
@@ -202,6 +204,7 @@ func FuzzExportAsCSV(f *testing.F) {
 // wantNoInnerFormula splits CSV as a spreadsheet does that expects another separator than the comma.
 func wantNoInnerFormula(t *testing.T, csv string) {
 	t.Helper()
+	signedNumber := regexp.MustCompile(`^[-+]\d+([.,]\d+)?$`)
 	for _, text := range strings.FieldsFunc(csv, func(r rune) bool { return strings.ContainsRune(";\t\r\n", r) }) {
 		if text = strings.TrimLeft(text, `" `); text != "" && strings.Contains("=+-@", text[:1]) && !signedNumber.MatchString(strings.Split(text, `"`)[0]) {
 			t.Errorf("a spreadsheet runs %q in %q", text, csv)
@@ -214,8 +217,8 @@ func TestFormulaWithinACell(t *testing.T) {
 		"x;=1+1;": `"x;'=1+1;"`, "x\t@a": "\"x\t'@a\"", "x;\r\n +a": "\"x;'\r\n' +a\"", `x;"=1`: `"x;'""=1"`, "x;-1+a": `"x;'-1+a"`,
 		"x;-3,5;+2": `"x;-3,5;+2"`, "a=1;b=2": `"a=1;b=2"`,
 	} {
-		got := TextCell(text)
-		if wantNoInnerFormula(t, "time,"+got); got != want || unguard(guard(text)) != text {
+		got := spreadsheet.Text(text)
+		if wantNoInnerFormula(t, "time,"+got); got != want || spreadsheet.Unguard(spreadsheet.Guard(text)) != text {
 			t.Errorf("%q becomes %s, want %s", text, got, want)
 		}
 	}

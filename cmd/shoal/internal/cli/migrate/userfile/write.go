@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // CSVHeader begins an export in CSV. Without the byte order mark, Excel does not read UTF-8.
@@ -20,7 +21,7 @@ const CSVHeader = "\ufeffuser,description,groups,client_id,expires,disabled,crea
 // takes each name and description for text.
 func WriteCSV(w io.Writer, u *types.UserRecord) error {
 	groups := strings.Join(u.Groups, ",")
-	if back, _ := parseGroups(guard(groups)); !slices.Equal(back, u.Groups) {
+	if back, _ := parseGroups(spreadsheet.Guard(groups)); !slices.Equal(back, u.Groups) {
 		groups = asJSON(u.Groups)
 	}
 	hashes := [2]string{noHash}
@@ -30,25 +31,20 @@ func WriteCSV(w io.Writer, u *types.UserRecord) error {
 		rules = asJSON(u.Rules)
 	}
 	cells := []string{
-		guard(u.Name), guard(u.Description), guard(groups), guard(u.ClientID), timeText(u.Expires), strconv.FormatBool(u.Disabled), timeText(u.Created), hashes[0], hashes[1], rules, u.Role,
-		u.Certificate, guard(u.Tenant),
+		spreadsheet.Guard(u.Name), spreadsheet.Guard(u.Description), spreadsheet.Guard(groups), spreadsheet.Guard(u.ClientID), timeText(u.Expires), strconv.FormatBool(u.Disabled), timeText(u.Created), hashes[0], hashes[1], rules, u.Role,
+		u.Certificate, spreadsheet.Guard(u.Tenant),
 	}
 	for i, text := range cells {
 		if strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) || r == '\ufeff' }) {
 			return fmt.Errorf("user %q has a control character or a byte order mark, which CSV would lose: export as JSON", u.Name)
 		}
 		if text != "" {
-			cells[i] = quote(text)
+			cells[i] = spreadsheet.Quote(text)
 		}
 	}
 	_, err := io.WriteString(w, strings.Join(cells, ",")+"\r\n")
 	return err
 }
-
-// TextCell returns a cell of CSV that a spreadsheet takes for text.
-func TextCell(text string) string { return quote(guard(text)) }
-
-func quote(text string) string { return `"` + strings.ReplaceAll(text, `"`, `""`) + `"` }
 
 // asJSON encodes lists of texts and of rules, which cannot fail. A spreadsheet could begin a formula behind a semicolon.
 func asJSON(v any) string {

@@ -18,6 +18,7 @@ import { hasTime, keeping, newestOf, oldestOf, useHistories } from "./past.ts";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
 import { useReadings } from "./reading_poll.ts";
 import { may } from "./role.ts";
+import { ExportSamples } from "./samples.tsx";
 
 const maxChoices = 200;
 const maxCharts = 8;
@@ -101,6 +102,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
         </div>
         {/* The field that was chosen last is on top, where the user sees it. */}
         <div class="charts">{fields.toReversed().map((name) => <FieldChart key={name} field={name} sources={sources} range={range} to={to} setRange={setRange} />)}</div>
+        {read.length > 0 && <ExportSamples sources={sources} fields={fields} range={range} to={to} />}
         <Unkept sources={sources} histories={histories} />
         {sources.slice(1).filter((s) => !s.history).map((s) => (
           <Follower key={s.topic} topic={s.topic} got={(live) => setFollowed((was) => new Map([...was].filter(([t]) => others.includes(t))).set(s.topic, live))} />
@@ -144,6 +146,7 @@ export function StoredChart({ topic, device, field, unit, bounds, lastAt, now: c
       </div>
       {history ? <FieldChart field={field} device={device} unit={unit} bounds={bounds} sources={[{ topic, history, live: [] }]} range={range} to={to} setRange={setRange} />
         : histories.data ? <Notice>No history that answers keeps this topic.</Notice> : <Stale error={histories.error} />}
+      {history && <ExportSamples sources={[{ topic, history }]} fields={[field]} device={device} range={range} to={to} />}
       {isAsking && <RangeDialog from={to - range.span} to={to} setRange={setRange} close={() => setAsking(false)} />}
     </div>
   );

@@ -1,4 +1,4 @@
-// CSV for spreadsheets, by the rules of the commands: see TextCell in package userfile.
+// CSV for spreadsheets, by the rules of the commands: see Text in package spreadsheet.
 import { visible } from "./format.js";
 
 const formulaLike = /^['\s]*[-=+@＝＋－＠]/u;

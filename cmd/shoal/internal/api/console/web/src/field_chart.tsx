@@ -6,7 +6,7 @@ import { fullName, rowName } from "./fields.ts";
 import { count, seconds } from "./format.js";
 import { href } from "./hooks.js";
 import type { Message } from "./messages.ts";
-import type { History } from "./model.ts";
+import type { History, HistoryGap } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { Notice } from "./parts.jsx";
 import { usePast } from "./past.ts";
@@ -49,6 +49,17 @@ function mixedItems(points: Point[]): string[] {
   return items.length > 1 || points.some((p) => p.mixed) ? items.filter((item) => item !== undefined) : [];
 }
 
+// Gaps says from when a chart that ends at to is complete, and why not before.
+function Gaps({ gaps, to }: { gaps: HistoryGap[]; to: number }): VNode {
+  const endOf = (g: HistoryGap): number => (g.until ? Date.parse(g.until) : Infinity);
+  const when = (g: HistoryGap): string => {
+    if (!g.since) return g.until ? `Before ${moment(endOf(g))}` : "In all of this time";
+    return g.until ? `From ${moment(Date.parse(g.since))} to ${moment(endOf(g))}` : `Since ${moment(Date.parse(g.since))}`;
+  };
+  const end = Math.max(...gaps.map(endOf));
+  return <Notice>{end <= to ? `The chart is complete only from ${moment(end)}.` : "The chart is incomplete."}{gaps.map((g) => ` ${when(g)}: ${shown(g.text, 300)}.`)}</Notice>;
+}
+
 interface Props {
   field: string;
   // device selects one on the topics, if their history has that key.
@@ -85,13 +96,14 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
       <figcaption>
         <h2>{name}</h2>
         <span class="muted" role="status">{past.error ? "" : !past.isComplete ? "Reading…" : isEmpty && "No numbers in this range"}</span>
-        <button class="quiet" disabled={isEmpty || !past.isComplete} onClick={exportCSV}>Export CSV</button>
+        <button class="quiet" disabled={isEmpty || !past.isComplete} onClick={exportCSV}>Export points</button>
       </figcaption>
       {items.length > 0 && <Notice>This position has had different items, so the line mixes them. Chart an item by its key, such as <bdi>{someNames(items)}</bdi>.</Notice>}
       <Plot title={name} lines={lines.slice(0, maxLines)} bounds={bounds} from={from} to={to} zoom={(a, b) => setRange({ span: b - a, end: b })} />
       {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
       {lines.length > maxLines && <Notice>The chart has {maxLines} of {count(lines.length)} devices. Choose another one on the page <a href={href("readings", undefined, { filter: stored[0]?.topic })}>Readings</a>.</Notice>}
       {past.hasTooLate && <Notice>Some samples came too late to be placed by their time, and are missing.</Notice>}
+      {past.gaps.length > 0 && <Gaps gaps={past.gaps} to={to} />}
       {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
       <p class="hint">
         {range.end !== undefined && `${moment(from)} to ${moment(to)}. `}

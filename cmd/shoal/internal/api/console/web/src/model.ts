@@ -61,6 +61,7 @@ export interface Api {
     history: History;
     "history/replay": HistoryReplay;
     "history/messages": HistoryMessages;
+    "history/samples": HistorySamples;
     "history/stats": HistoryStats;
     readings: ReadingList;
     "readings/view": ReadingsView;
@@ -221,6 +222,7 @@ export interface Api {
     History: History;
     HistoryChange: HistoryChange;
     HistoryDefinition: HistoryDefinition;
+    HistoryGap: HistoryGap;
     HistoryInterval: HistoryInterval;
     HistoryMember: HistoryMember;
     HistoryMessage: HistoryMessage;
@@ -231,6 +233,9 @@ export interface Api {
     HistoryRemoval: HistoryRemoval;
     HistoryReplay: HistoryReplay;
     HistoryReplayRequest: HistoryReplayRequest;
+    HistorySample: HistorySample;
+    HistorySampleValue: HistorySampleValue;
+    HistorySamples: HistorySamples;
     HistorySource: HistorySource;
     HistoryStats: HistoryStats;
     HistoryTopicKeys: HistoryTopicKeys;
@@ -854,11 +859,21 @@ export interface HistoryReplay {
   missed: number;
   remaining?: number;
   queue_length: number;
+  gaps?: HistoryGap[];
+  complete_since?: string;
+}
+export interface HistoryGap {
+  since?: string;
+  until?: string;
+  reason: "removed" | "not_kept" | "restored" | "unreadable";
+  text: string;
 }
 export interface HistoryMessages {
   items: HistoryMessage[];
   next?: string;
   missed?: number;
+  gaps?: HistoryGap[];
+  complete_since?: string;
 }
 export interface HistoryMessage {
   offset: number;
@@ -872,12 +887,36 @@ export interface HistoryMessage {
   properties?: MessageProperties;
   readings?: MessageReadings;
 }
+export interface HistorySamples {
+  items: HistorySample[];
+  csv_head?: string;
+  csv?: string[];
+  without_field?: number;
+  too_late?: number;
+  next?: string;
+  missed?: number;
+  gaps?: HistoryGap[];
+  complete_since?: string;
+}
+export interface HistorySample {
+  time: string;
+  topic: string;
+  device?: string;
+  values: HistorySampleValue[];
+}
+export interface HistorySampleValue {
+  field: string;
+  number?: number;
+  text?: string;
+}
 export interface HistoryStats {
   items: HistoryInterval[];
   without_number?: number;
   too_late?: number;
   next?: string;
   missed?: number;
+  gaps?: HistoryGap[];
+  complete_since?: string;
 }
 export interface HistoryInterval {
   topic: string;

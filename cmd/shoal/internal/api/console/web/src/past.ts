@@ -4,7 +4,7 @@ import { get, type Params, type Problem } from "./api.js";
 import { rowName } from "./fields.ts";
 import { type Poll, usePoll } from "./hooks.js";
 import { fromHistory, type Message } from "./messages.ts";
-import type { History, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
+import type { History, HistoryGap, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
 import { birthTopic, type Point, pointsOf } from "./points.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
 import { ownTenant } from "./role.ts";
@@ -74,6 +74,8 @@ const rereadShare = 0.05;
 class StatsReader {
   // points is what the chart shows, by row.
   points = new Map<string, Point[]>();
+  // gaps has the times that the points lack, by their reason and beginning.
+  readonly gaps = new Map<string, HistoryGap>();
   hasMissed = false;
   hasTooLate = false;
   isComplete = false;
@@ -98,6 +100,7 @@ class StatsReader {
     const began = performance.now();
     if (began > this.#rereadAt && !this.#unfinished) {
       this.#settled.clear();
+      this.gaps.clear();
       [this.#settledUntil, this.#rereadAt] = [0, Infinity];
     }
     const [begin, end] = [Math.max(since, this.#settledUntil), Math.min(until, newest)];
@@ -155,6 +158,7 @@ class StatsReader {
     for (const { topic, device, start, ...figures } of page.items) add(into, rowName({ topic, device }), { time: Date.parse(start), ...figures });
     this.hasTooLate ||= Boolean(page.too_late);
     this.hasMissed ||= Boolean(page.missed);
+    for (const gap of page.gaps ?? []) this.gaps.set(JSON.stringify([gap.text, gap.since]), gap);
     return page.next;
   }
 
@@ -170,6 +174,8 @@ export interface Past {
   isComplete: boolean;
   // isSplit means that the points are single readings, and not the means of intervals.
   isSplit: boolean;
+  // gaps are the times of the range of which the histories may lack messages.
+  gaps: HistoryGap[];
   // hasMissed means that a history had lost messages of the range.
   hasMissed: boolean;
   // hasTooLate means that samples are left out, because they came too long after their time.
@@ -196,7 +202,7 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   return {
     points: new Map(readers.flatMap((r) => [...r.points])), interval, error,
     isComplete: readers.every((r) => r.isComplete), isSplit: readers.every((r) => r.isSplit), hasMissed: readers.some((r) => r.hasMissed),
-    hasTooLate: readers.some((r) => r.hasTooLate),
+    hasTooLate: readers.some((r) => r.hasTooLate), gaps: readers.flatMap((r) => [...r.gaps.values()]).filter((g) => !g.until || Date.parse(g.until) > from),
   };
 }
 

@@ -6,11 +6,17 @@ publish devices/sensor-1/temp 21.5
 #: interrupt mosquitto_sub
 await grep -Fx "$(fenced '/temp 21.5')" "${output:?}"
 
-#: after shoal history read
+#: after shoal history read devices --topic devices/sensor-1/temp
 printed 'devices/sensor-1/temp.*21\.5'
 
 #: after shoal history stats
 printed 'devices/sensor-1/temp .* 21\.5$'
+
+#: before shoal history read devices --topic 'devices/#'
+publish devices/press-7/data '{"temp":71.5,"motor":{"rpm":1203}}'
+
+#: after shoal history read devices --topic 'devices/#'
+grep -F '"devices/press-7/data",,71.5,1203' readings.csv
 
 #: after shoal history list
 printed 'commands/#'
