@@ -80,6 +80,7 @@ Only the file can have [sections](#sections). 'shoal config' prints the result, 
 ## Values
 
 These forms apply to the flags of all commands, to variables, to the file, and to the rules of 'acl-rules'.
+A command refuses two values for a flag that takes one. Only for the keys on this page does a later flag override an earlier one, with a note on standard error.
 
 | kind | forms | refused as ambiguous |
 |---|---|---|

@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -80,9 +81,10 @@ func Root(short string, commands ...[]*cobra.Command) *cobra.Command {
 }
 
 // enforceArgs makes unexpected arguments a usage error, in the command and all its subcommands. It
-// also installs a Reader for each of their flags.
+// also installs a Reader for each of their flags, and checks for repeated ones.
 func enforceArgs(cmd *cobra.Command) {
 	installReaders(cmd)
+	watchRepeats(cmd)
 	allowed := cmd.Args
 	switch {
 	case allowed != nil:
@@ -92,7 +94,7 @@ func enforceArgs(cmd *cobra.Command) {
 		allowed = cobra.NoArgs
 	}
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		if err := argsError(cmd, args, allowed(cmd, args)); err != nil {
+		if err := cmp.Or(checkRepeats(cmd), argsError(cmd, args, allowed(cmd, args))); err != nil {
 			return Usage(err)
 		}
 		return Usage(rejectEmptyArg(cmd, args))

@@ -30,6 +30,11 @@ func OutputFlag(cmd *cobra.Command, own string, others ...string) *Output {
 	return o
 }
 
+// OutputOf returns the flag that OutputFlag has added to a command of Root.
+func OutputOf(cmd *cobra.Command) *Output {
+	return cmd.Flag("output").Value.(*singleValue).Value.(*Output)
+}
+
 // formatList names the formats.
 func (o *Output) formatList() string {
 	last := len(o.formats) - 1

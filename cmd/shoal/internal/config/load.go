@@ -27,6 +27,7 @@ func AddFlags(fs *pflag.FlagSet) {
 			usage += fmt.Sprintf(" (default %s)", k.defaultValue)
 		}
 		f := fs.VarPF(&rawFlag{isBool: k.isBool}, k.name, "", usage)
+		f.Annotations = map[string][]string{keyAnnotation: {}}
 		if k.isBool {
 			f.NoOptDefVal = "true"
 		}
@@ -44,10 +45,9 @@ func Details(f *pflag.Flag) string {
 }
 
 // IsKey reports whether AddFlags has defined the flag for a key.
-func IsKey(f *pflag.Flag) bool {
-	_, is := f.Value.(*rawFlag)
-	return is
-}
+func IsKey(f *pflag.Flag) bool { return f.Annotations[keyAnnotation] != nil }
+
+const keyAnnotation = "key"
 
 // rawFlag keeps a flag's value as text. The table of keys parses it later, so that a value is
 // parsed in the same way wherever it comes from.

@@ -80,11 +80,15 @@ func rootCommand() *cobra.Command {
 // shoal runs a command line against a node. 127.0.0.1 is the node's machine.
 func shoal(p *node, args ...string) (string, error) {
 	root := rootCommand()
-	if cmd, _, err := root.Find(args); err == nil && cmd.Flag("http-addr") != nil && !slices.Contains(args, "--http-addr") {
+	if cmd, _, err := root.Find(args); err == nil && cmd.Flag("http-addr") != nil && !hasFlag(args, "--http-addr") {
 		args = append(slices.Clip(args), fmt.Sprint("--http-addr=127.0.0.1:", servertest.HTTPPort))
 	}
 	root.SetErr(io.Discard)
 	return clitest.Run(p.Context(), root, nil, args...)
+}
+
+func hasFlag(args []string, name string) bool {
+	return slices.ContainsFunc(args, func(arg string) bool { return arg == name || strings.HasPrefix(arg, name+"=") })
 }
 
 // expectOutput runs a command that must succeed and print a text.

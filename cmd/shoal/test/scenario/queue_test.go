@@ -43,7 +43,10 @@ func shardMetric(p *node, name string) int64 {
 // expectQueue runs "queue show" for app, and checks that it lists the readings from <= n < to.
 func expectQueue(t *testing.T, p *node, from, to int, args ...string) (page types.QueuePage) {
 	t.Helper()
-	out, err := shoal(p, append([]string{"queue", "show", "app", "-ojson", "--limit=5000"}, args...)...)
+	if !hasFlag(args, "--limit") {
+		args = append(args, "--limit=5000")
+	}
+	out, err := shoal(p, append([]string{"queue", "show", "app", "-ojson"}, args...)...)
 	if err != nil || json.Unmarshal([]byte(out), &page) != nil || len(page.Items) != to-from {
 		t.Fatalf("queue show %q: %v, %d messages, want %d", args, err, len(page.Items), to-from)
 	}

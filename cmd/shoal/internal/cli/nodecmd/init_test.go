@@ -190,7 +190,11 @@ func TestInitRefuses(t *testing.T) {
 			must(os.WriteFile(filepath.Join(dir, tc.create), nil, 0o600))
 		}
 		before := filesBelow(dir)
-		_, err := shoal(t.Context(), nil, append([]string{"init", "--dir=" + dir}, strings.Fields(tc.args)...)...)
+		args := strings.Fields("init " + tc.args)
+		if !strings.Contains(tc.args, "--dir") {
+			args = append(args, "--dir="+dir)
+		}
+		_, err := shoal(t.Context(), nil, args...)
 		if err == nil || !strings.Contains(err.Error(), tc.want) || tc.first == "" && !clitest.HasCode(err, cli.ExitUsage) {
 			t.Errorf("init %s: %v; want %q", tc.args, err, tc.want)
 		}

@@ -135,7 +135,7 @@ func listFileUsers(cmd *cobra.Command, file string, _ []string) error {
 		return err
 	}
 	users := f.Users()
-	return cmd.Flag("output").Value.(*cli.Output).Write(cmd.OutOrStdout(), users, func(out io.Writer) error {
+	return cli.OutputOf(cmd).Write(cmd.OutOrStdout(), users, func(out io.Writer) error {
 		w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 		fmt.Fprintln(w, "USER\tHASH")
 		for _, u := range users {
