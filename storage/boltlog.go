@@ -3,6 +3,7 @@ package storage
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 
 	bolt "go.etcd.io/bbolt"
@@ -91,16 +92,22 @@ func (b *boltLog) heads() map[uint32]head {
 	return heads
 }
 
-// commit writes the changes in one transaction. An error marks the disk as failed, because b.groups
-// may then differ from the file.
+// commit writes the changes in one transaction.
 func (b *boltLog) commit(changes []*change) error {
-	err := b.Update(func(tx *bolt.Tx) error {
+	return b.update(func(tx *bolt.Tx) error {
 		for _, c := range changes {
 			if err := b.apply(tx, c); err != nil {
 				return err
 			}
 		}
-		if err := b.freeChunks(tx); err != nil {
+		return b.freeChunks(tx)
+	})
+}
+
+// update commits a change with the heads. An error marks the disk as failed, because b.groups may then differ from the file.
+func (b *boltLog) update(change func(*bolt.Tx) error) error {
+	err := b.Update(func(tx *bolt.Tx) error {
+		if err := change(tx); err != nil {
 			return err
 		}
 		return b.writeHeads(tx)
@@ -177,14 +184,22 @@ func (g *groupRows) dropChunk(bucket *bolt.Bucket, chunk uint64) error {
 // truncateChunk deletes the entries from index to the end of their chunk, if earlier entries of the
 // chunk stay. Later chunks lie outside of the new head, so freeChunks deletes them.
 func (g *groupRows) truncateChunk(bucket *bolt.Bucket, index uint64) error {
-	n := chunkOf(index)
+	if index%chunkEntries == 0 {
+		return nil
+	}
+	return g.deleteRows(bucket, index, math.MaxUint64)
+}
+
+// deleteRows deletes the entries from <= n < to, as far as they are in the chunk of the first.
+func (g *groupRows) deleteRows(bucket *bolt.Bucket, from, to uint64) error {
+	n := chunkOf(from)
 	chunk := bucket.Bucket(chunkKey(n))
-	if chunk == nil || index%chunkEntries == 0 {
+	if chunk == nil {
 		return nil
 	}
 	var keys [][]byte // a cursor that deletes would skip rows
 	c := chunk.Cursor()
-	for k, v := c.Seek(rowKey(index, 0)); k != nil; k, v = c.Next() {
+	for k, v := c.Seek(rowKey(from, 0)); k != nil && binary.BigEndian.Uint64(k) < to; k, v = c.Next() {
 		keys = append(keys, slices.Clone(k))
 		g.chunks[n] -= uint64(durable.StoredCRC(v))
 	}

@@ -44,6 +44,8 @@ type engine interface {
 	// seal is called when there has been no commit for sealAfter. It makes the record of the log's end
 	// durable, so that a loss of the last commit can be detected.
 	seal()
+	// wipe returns the steps of Log.Wipe, which only the committer takes.
+	wipe() wipeStep
 	// read returns an entry, or raft.ErrLogNotFound.
 	read(group uint32, index uint64, out *raft.Log) error
 	// sizes calls visit with the size of each entry, from last downwards, until visit returns

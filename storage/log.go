@@ -57,6 +57,7 @@ type op struct {
 	logs  []*raft.Log // entries to store
 	batch batch       // the same entries, encoded
 	edit  editFunc
+	wipe  func() error // a step of Wipe, in place of all the above
 	err   error
 	done  chan struct{}
 }
@@ -185,6 +186,7 @@ func (l *Log) run() {
 
 // commit makes operations durable together and gives each its result.
 func (l *Log) commit(ops []*op) {
+	ops = l.takeWipeSteps(ops)
 	changes := mergeOps(ops)
 	var err error
 	if len(changes) > 0 {

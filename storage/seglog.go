@@ -173,7 +173,10 @@ type segUpdate struct {
 	refs  int // how many of the refs of the commit
 }
 
-func (s *segLog) commit(changes []*change) error {
+func (s *segLog) commit(changes []*change) error { return s.write(changes, 0) }
+
+// write is commit. If border is not 0, it is also a step towards a log that needs nothing before that position.
+func (s *segLog) write(changes []*change, border int64) error {
 	c := &s.next
 	at, first := s.Next()
 	c.reset(at, changes)
@@ -184,8 +187,13 @@ func (s *segLog) commit(changes []*change) error {
 			c.putStable(id, &g.head)
 		}
 	}
-	if err := s.rewriteOldestSpan(c); err != nil {
-		return err
+	if len(s.spans) > 1 && (s.spans[0].at-durable.CommitHeader < border || s.Used() >= 2*s.liveBytes+s.slackBytes) {
+		if err := s.rewriteOldestSpan(c); err != nil {
+			return err
+		}
+	}
+	if border > 0 {
+		c.putFiller(border)
 	}
 	for _, change := range changes {
 		g := s.groups[change.group]
@@ -294,11 +302,8 @@ func (b *segBatch) truncate(index uint64) {
 	}
 }
 
-// rewriteOldestSpan writes entries of the oldest span again, if most of the log is no longer needed.
+// rewriteOldestSpan writes entries of the oldest span again. There must be another.
 func (s *segLog) rewriteOldestSpan(c *segCommit) error {
-	if len(s.spans) < 2 || s.Used() < 2*s.liveBytes+s.slackBytes {
-		return nil
-	}
 	for id, g := range s.groups {
 		for i, ref := range g.refs {
 			if ref.at >= s.spans[1].at {

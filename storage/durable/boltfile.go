@@ -19,6 +19,7 @@ import (
 type File struct {
 	Path   string
 	db     *bolt.DB
+	file   *os.File // that of db
 	health *Health
 	fail   func(error) error // handles a failed write
 }
@@ -32,12 +33,19 @@ func Open(path string, h *Health, open OpenFunc) (*File, error) {
 		NoFreelistSync:  true,
 		InitialMmapSize: int(reservedBytes(0)),
 		PageSize:        PageBytes,
-		OpenFile:        open,
+		OpenFile: func(name string, flag int, perm os.FileMode) (*os.File, error) {
+			file, err := open(name, flag, perm)
+			if f.file == nil { // bbolt opens it again for each copy
+				f.file = file
+			}
+			return file, err
+		},
 	}
 	if info, err := os.Stat(path); err == nil {
 		options.InitialMmapSize = int(reservedBytes(info.Size()))
 	}
 	try := func() (err error) {
+		f.file = nil
 		f.db, err = bolt.Open(path, 0o600, options)
 		return err
 	}
