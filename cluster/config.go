@@ -54,6 +54,8 @@ type Config struct {
 	// Answer answers what any node asks with Node.Ask, for operators. nil answers nothing. It
 	// may be called before Open has returned.
 	Answer report.Answer
+	// Forget, if not nil, removes erased messages from the memory of this node's program.
+	Forget func(*shoalpb.Erasure)
 	// Join are gossip addresses of other nodes. The node tries them for as long as it runs.
 	Join []string
 	// BootstrapExpect is the number of nodes that create the cluster; ignored afterwards.

@@ -51,6 +51,7 @@ type Node struct {
 	Reporter  *report.Reporter
 	Inventory *report.Inventory
 	Questions *report.Questions
+	Eraser    *report.Eraser
 	Traces    *report.Traces
 	Backups   *backup.Taker
 
@@ -97,6 +98,7 @@ type Node struct {
 	clocks        *peers.Clocks
 	clockSteps    *timekeeper.Steps
 	checkpointDue task.Signal // wakes runCheckpoints
+	wiper         wiper
 
 	// What the node knows about itself. Each of these is safe for concurrent use.
 	lifecycle      *lifecycle
@@ -157,6 +159,7 @@ func newNode(c Config) *Node {
 		tasks:          task.NewSet(context.Background()),
 		gossipChanged:  task.NewSignal(),
 		checkpointDue:  task.NewSignal(),
+		wiper:          wiper{due: task.NewSignal()},
 		lifecycle:      newLifecycle(),
 		health:         &health{froze: task.NewSignal()},
 		suspicions:     suspicions{added: task.NewSignal(), byGroup: make(map[uint32]suspicion)},
@@ -251,6 +254,7 @@ func (n *Node) openServices() (err error) {
 		Duplicates: n.health.duplicates.recent, Diverged: n.divergence.oddGroups, Metrics: n.metrics, RoundTrips: n.router.RoundTrips,
 	}, n.Links, n.control, &n.replicas)
 	n.Inventory = report.NewInventory(n.Links, n.log)
+	n.Eraser = report.NewEraser(n.Inventory, n.AcceptErase)
 	n.Questions = report.NewQuestions(n.config.Answer, n.Links.Peers)
 	n.Traces = report.NewTraces(n.config.Events, n.Links.Peers)
 	n.Backups = &backup.Taker{Source: &backup.Source{

@@ -136,6 +136,9 @@ func (n *Node) dropShard(ctx context.Context, id uint32) error {
 	if err := raftgroup.DeleteLog(n.logs.Group(id)); err != nil {
 		return err
 	}
+	if err := n.logs.Wipe(ctx); err != nil { // no later erase would tell this node
+		return err
+	}
 	if err := n.dir.RemoveState(id); err != nil {
 		return err
 	}
@@ -198,7 +201,9 @@ func (n *Node) runCheckpoints(ctx context.Context) {
 			}
 			n.evictOverBudget()
 		}
-		n.evictOverBudget()
+		if n.evictOverBudget(); len(n.unwiped()) > 0 {
+			n.wiper.due.Set()
+		}
 		timer.Reset(next - time.Since(began))
 	}
 }

@@ -95,6 +95,10 @@ func (s *peerServer) History(ctx context.Context, r *shoalpb.HistoryRequest) (*s
 	return s.n.Links.Leads.AcceptHistory(ctx, r), nil
 }
 
+func (s *peerServer) Erase(ctx context.Context, r *shoalpb.EraseRequest) (*shoalpb.EraseReply, error) {
+	return s.n.AcceptErase(ctx, r), nil
+}
+
 func (s *peerServer) Holdings(_ context.Context, r *shoalpb.HoldingsRequest) (*shoalpb.HoldingsReply, error) {
 	return s.n.Links.Leads.AcceptHoldings(r), nil
 }

@@ -31,6 +31,7 @@ func (n *Node) run(ctx context.Context) {
 		n.tasks.Run(func(ctx context.Context) { raftnet.Watch(ctx, n.mux, n.view.Detection.Election) })
 		n.tasks.Run(n.runShards)
 		n.tasks.Run(n.runCheckpoints)
+		n.tasks.Run(n.runWipes)
 		n.tasks.Run(n.clearBirthPromise)
 		n.tasks.Run(n.recordVersion)
 		n.tasks.Run(n.recordSite)

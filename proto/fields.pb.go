@@ -212,6 +212,161 @@ func (m *Recover) findUnknown() string {
 	return ""
 }
 
+func (m *Erasure) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Erasure"
+	}
+	return ""
+}
+
+func (m *Erase) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Erase"
+	}
+	for _, x := range m.Retained {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Queues {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Part != nil {
+		if name := m.Part.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ErasedValue) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedValue"
+	}
+	return ""
+}
+
+func (m *ErasedEntries) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedEntries"
+	}
+	return ""
+}
+
+func (m *ErasedPart) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedPart"
+	}
+	return ""
+}
+
+func (m *EraseRequest) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseRequest"
+	}
+	if m.Erasure != nil {
+		if name := m.Erasure.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *EraseCursor) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseCursor"
+	}
+	return ""
+}
+
+func (m *EraseReply) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseReply"
+	}
+	if m.Next != nil {
+		if name := m.Next.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Found != nil {
+		if name := m.Found.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *EraseCounts) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseCounts"
+	}
+	for _, x := range m.Histories {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryCount) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryCount"
+	}
+	return ""
+}
+
+func (m *EraseProgress) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseProgress"
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 func (m *Message) findUnknown() string {
 	if m == nil {
 		return ""
@@ -1274,6 +1429,11 @@ func (m *Proposal) findUnknown() string {
 			return name
 		}
 	}
+	if m.Erase != nil {
+		if name := m.Erase.findUnknown(); name != "" {
+			return name
+		}
+	}
 	if m.Birth != nil {
 		if name := m.Birth.findUnknown(); name != "" {
 			return name
@@ -1425,44 +1585,47 @@ func (m *Proposal) PresentFields() (bits uint64) {
 	if m.LimitsUpdate != nil {
 		bits |= 1 << 26
 	}
-	if m.Birth != nil {
+	if m.Erase != nil {
 		bits |= 1 << 27
 	}
-	if m.NodeUp != nil {
+	if m.Birth != nil {
 		bits |= 1 << 28
 	}
-	if m.NodeDown != nil {
+	if m.NodeUp != nil {
 		bits |= 1 << 29
 	}
-	if m.Place != nil {
+	if m.NodeDown != nil {
 		bits |= 1 << 30
 	}
-	if m.SetNode != nil {
+	if m.Place != nil {
 		bits |= 1 << 31
 	}
-	if m.RemoveNode != nil {
+	if m.SetNode != nil {
 		bits |= 1 << 32
 	}
-	if m.SetBan != nil {
+	if m.RemoveNode != nil {
 		bits |= 1 << 33
 	}
-	if m.AddShards != nil {
+	if m.SetBan != nil {
 		bits |= 1 << 34
 	}
-	if m.Transfer != nil {
+	if m.AddShards != nil {
 		bits |= 1 << 35
 	}
-	if m.SetReplicas != nil {
+	if m.Transfer != nil {
 		bits |= 1 << 36
 	}
-	if m.ChangeUsers != nil {
+	if m.SetReplicas != nil {
 		bits |= 1 << 37
 	}
-	if m.RaiseVersion != nil {
+	if m.ChangeUsers != nil {
 		bits |= 1 << 38
 	}
-	if m.Recover != nil {
+	if m.RaiseVersion != nil {
 		bits |= 1 << 39
+	}
+	if m.Recover != nil {
+		bits |= 1 << 40
 	}
 	return bits
 }

@@ -400,6 +400,8 @@ type HistoryState struct {
 	DiskFullUs uint64 `protobuf:"fixed64,13,opt,name=disk_full_us,json=diskFullUs,proto3" json:"disk_full_us,omitempty"`
 	// gaps, of format 15, are the latest jumps that resume_at has caused, ascending.
 	Gaps []*HistoryGap `protobuf:"bytes,30,rep,name=gaps,proto3" json:"gaps,omitempty"`
+	// erased, of format 19, counts the records that an operator has erased.
+	Erased uint64 `protobuf:"varint,40,opt,name=erased,proto3" json:"erased,omitempty"`
 	// kept, of format 19, says when it has had each Topic Filter. It is empty until the definition is set in that format.
 	Kept []*HistoryPeriod `protobuf:"bytes,31,rep,name=kept,proto3" json:"kept,omitempty"`
 	// interruptions, of format 19, are the times whose records a restore or a recovery may have lost, the oldest first.
@@ -534,6 +536,13 @@ func (x *HistoryState) GetGaps() []*HistoryGap {
 		return x.Gaps
 	}
 	return nil
+}
+
+func (x *HistoryState) GetErased() uint64 {
+	if x != nil {
+		return x.Erased
+	}
+	return 0
 }
 
 func (x *HistoryState) GetKept() []*HistoryPeriod {
@@ -2177,7 +2186,7 @@ const file_history_proto_rawDesc = "" +
 	"\x04time\x18\x03 \x03(\tR\x04time\x12\x1f\n" +
 	"\vtime_format\x18\x04 \x01(\tR\n" +
 	"timeFormat\x12\x1b\n" +
-	"\ttime_zone\x18\x05 \x01(\tR\btimeZone\"\xfe\x04\n" +
+	"\ttime_zone\x18\x05 \x01(\tR\btimeZone\"\x96\x05\n" +
 	"\fHistoryState\x12;\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x1b.shoal.v1.HistoryDefinitionR\n" +
@@ -2198,7 +2207,8 @@ const file_history_proto_rawDesc = "" +
 	"\x0fremoved_wall_us\x18\f \x01(\x06R\rremovedWallUs\x12 \n" +
 	"\fdisk_full_us\x18\r \x01(\x06R\n" +
 	"diskFullUs\x12(\n" +
-	"\x04gaps\x18\x1e \x03(\v2\x14.shoal.v1.HistoryGapR\x04gaps\x12+\n" +
+	"\x04gaps\x18\x1e \x03(\v2\x14.shoal.v1.HistoryGapR\x04gaps\x12\x16\n" +
+	"\x06erased\x18( \x01(\x04R\x06erased\x12+\n" +
 	"\x04kept\x18\x1f \x03(\v2\x17.shoal.v1.HistoryPeriodR\x04kept\x12=\n" +
 	"\rinterruptions\x18  \x03(\v2\x17.shoal.v1.HistoryPeriodR\rinterruptions\"]\n" +
 	"\rHistoryPeriod\x12\x19\n" +

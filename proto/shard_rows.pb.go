@@ -95,7 +95,9 @@ type ShardMeta struct {
 	// history_pins, of format 19, are ascending by name.
 	HistoryPins []*HistoryPin `protobuf:"bytes,80,rep,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
 	// tenant_quotas, of format 19, are ascending by name.
-	TenantQuotas  []*TenantQuota `protobuf:"bytes,90,rep,name=tenant_quotas,json=tenantQuotas,proto3" json:"tenant_quotas,omitempty"`
+	TenantQuotas []*TenantQuota `protobuf:"bytes,90,rep,name=tenant_quotas,json=tenantQuotas,proto3" json:"tenant_quotas,omitempty"`
+	// erased_index, of format 19, is the index of the last entry that has finished an erase.
+	ErasedIndex   uint64 `protobuf:"varint,95,opt,name=erased_index,json=erasedIndex,proto3" json:"erased_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -380,6 +382,13 @@ func (x *ShardMeta) GetTenantQuotas() []*TenantQuota {
 		return x.TenantQuotas
 	}
 	return nil
+}
+
+func (x *ShardMeta) GetErasedIndex() uint64 {
+	if x != nil {
+		return x.ErasedIndex
+	}
+	return 0
 }
 
 // LossRow counts the messages that a shard has lost for one reason within ten seconds.
@@ -2558,7 +2567,10 @@ type SpoolRow struct {
 	TakenBytes uint64 `protobuf:"varint,3,opt,name=taken_bytes,json=takenBytes,proto3" json:"taken_bytes,omitempty"`
 	TakenSize  uint64 `protobuf:"varint,4,opt,name=taken_size,json=takenSize,proto3" json:"taken_size,omitempty"`
 	// by_topic: its files are sorted by topic.
-	ByTopic       bool `protobuf:"varint,5,opt,name=by_topic,json=byTopic,proto3" json:"by_topic,omitempty"`
+	ByTopic bool `protobuf:"varint,5,opt,name=by_topic,json=byTopic,proto3" json:"by_topic,omitempty"`
+	// taken_erased, of format 19, counts the tombstones among the records before the cursor. rewrites counts the parts that were replaced.
+	TakenErased   uint64 `protobuf:"varint,6,opt,name=taken_erased,json=takenErased,proto3" json:"taken_erased,omitempty"`
+	Rewrites      uint64 `protobuf:"varint,7,opt,name=rewrites,proto3" json:"rewrites,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2628,6 +2640,20 @@ func (x *SpoolRow) GetByTopic() bool {
 	return false
 }
 
+func (x *SpoolRow) GetTakenErased() uint64 {
+	if x != nil {
+		return x.TakenErased
+	}
+	return 0
+}
+
+func (x *SpoolRow) GetRewrites() uint64 {
+	if x != nil {
+		return x.Rewrites
+	}
+	return 0
+}
+
 // PartRow is a sealed part in the manifest of a spool, or a block of its open part. The fields are
 // those of spool.Part. Key: the spool's ID and from.
 type PartRow struct {
@@ -2644,7 +2670,9 @@ type PartRow struct {
 	UntilMs   uint64                 `protobuf:"varint,10,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
 	Sum       uint32                 `protobuf:"fixed32,11,opt,name=sum,proto3" json:"sum,omitempty"`
 	// records are those of a block.
-	Records       []byte `protobuf:"bytes,12,opt,name=records,proto3" json:"records,omitempty"`
+	Records []byte `protobuf:"bytes,12,opt,name=records,proto3" json:"records,omitempty"`
+	// erased is of format 19.
+	Erased        uint64 `protobuf:"varint,13,opt,name=erased,proto3" json:"erased,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2763,12 +2791,19 @@ func (x *PartRow) GetRecords() []byte {
 	return nil
 }
 
+func (x *PartRow) GetErased() uint64 {
+	if x != nil {
+		return x.Erased
+	}
+	return 0
+}
+
 var File_shard_rows_proto protoreflect.FileDescriptor
 
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\x98\n" +
+	"room.proto\x1a\fstream.proto\"\xbb\n" +
 	"\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
@@ -2810,7 +2845,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\rauto_since_ms\x18J \x01(\x04R\vautoSinceMs\x12(\n" +
 	"\x10refuses_until_ms\x18K \x01(\x04R\x0erefusesUntilMs\x127\n" +
 	"\fhistory_pins\x18P \x03(\v2\x14.shoal.v1.HistoryPinR\vhistoryPins\x12:\n" +
-	"\rtenant_quotas\x18Z \x03(\v2\x15.shoal.v1.TenantQuotaR\ftenantQuotas\"V\n" +
+	"\rtenant_quotas\x18Z \x03(\v2\x15.shoal.v1.TenantQuotaR\ftenantQuotas\x12!\n" +
+	"\ferased_index\x18_ \x01(\x04R\verasedIndex\"V\n" +
 	"\aLossRow\x12\x17\n" +
 	"\awall_ms\x18\x01 \x01(\x04R\x06wallMs\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1a\n" +
@@ -3003,7 +3039,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\":\n" +
 	"\x0eRemovedRecords\x12\x14\n" +
 	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
-	"\x04bits\x18\x02 \x01(\fR\x04bits\"\x8f\x01\n" +
+	"\x04bits\x18\x02 \x01(\fR\x04bits\"\xce\x01\n" +
 	"\bSpoolRow\x12\x16\n" +
 	"\x06cursor\x18\x01 \x01(\x04R\x06cursor\x12\x10\n" +
 	"\x03end\x18\x02 \x01(\x04R\x03end\x12\x1f\n" +
@@ -3011,7 +3047,9 @@ const file_shard_rows_proto_rawDesc = "" +
 	"takenBytes\x12\x1d\n" +
 	"\n" +
 	"taken_size\x18\x04 \x01(\x04R\ttakenSize\x12\x19\n" +
-	"\bby_topic\x18\x05 \x01(\bR\abyTopic\"\xac\x02\n" +
+	"\bby_topic\x18\x05 \x01(\bR\abyTopic\x12!\n" +
+	"\ftaken_erased\x18\x06 \x01(\x04R\vtakenErased\x12\x1a\n" +
+	"\brewrites\x18\a \x01(\x04R\brewrites\"\xc4\x02\n" +
 	"\aPartRow\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -3025,7 +3063,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\buntil_ms\x18\n" +
 	" \x01(\x04R\auntilMs\x12\x10\n" +
 	"\x03sum\x18\v \x01(\aR\x03sum\x12\x18\n" +
-	"\arecords\x18\f \x01(\fR\arecordsB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\arecords\x18\f \x01(\fR\arecords\x12\x16\n" +
+	"\x06erased\x18\r \x01(\x04R\x06erasedB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_shard_rows_proto_rawDescOnce sync.Once

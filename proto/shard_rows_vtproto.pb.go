@@ -49,6 +49,13 @@ func (m *ShardMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.ErasedIndex != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ErasedIndex))
+		i--
+		dAtA[i] = 0x5
+		i--
+		dAtA[i] = 0xf8
+	}
 	if len(m.TenantQuotas) > 0 {
 		for iNdEx := len(m.TenantQuotas) - 1; iNdEx >= 0; iNdEx-- {
 			size, err := m.TenantQuotas[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
@@ -2279,6 +2286,16 @@ func (m *SpoolRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Rewrites != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Rewrites))
+		i--
+		dAtA[i] = 0x38
+	}
+	if m.TakenErased != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.TakenErased))
+		i--
+		dAtA[i] = 0x30
+	}
 	if m.ByTopic {
 		i--
 		if m.ByTopic {
@@ -2341,6 +2358,11 @@ func (m *PartRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Erased != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Erased))
+		i--
+		dAtA[i] = 0x68
 	}
 	if len(m.Records) > 0 {
 		i -= len(m.Records)
@@ -2551,6 +2573,9 @@ func (m *ShardMeta) SizeVT() (n int) {
 			l = e.SizeVT()
 			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 		}
+	}
+	if m.ErasedIndex != 0 {
+		n += 2 + protohelpers.SizeOfVarint(uint64(m.ErasedIndex))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3351,6 +3376,12 @@ func (m *SpoolRow) SizeVT() (n int) {
 	if m.ByTopic {
 		n += 2
 	}
+	if m.TakenErased != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.TakenErased))
+	}
+	if m.Rewrites != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Rewrites))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -3397,6 +3428,9 @@ func (m *PartRow) SizeVT() (n int) {
 	l = len(m.Records)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Erased != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Erased))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -4330,6 +4364,25 @@ func (m *ShardMeta) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				return err
 			}
 			iNdEx = postIndex
+		case 95:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field ErasedIndex", wireType)
+			}
+			m.ErasedIndex = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.ErasedIndex |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9508,6 +9561,44 @@ func (m *SpoolRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 			}
 			m.ByTopic = bool(v != 0)
+		case 6:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field TakenErased", wireType)
+			}
+			m.TakenErased = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.TakenErased |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Rewrites", wireType)
+			}
+			m.Rewrites = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Rewrites |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -9801,6 +9892,25 @@ func (m *PartRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				m.Records = []byte{}
 			}
 			iNdEx = postIndex
+		case 13:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Erased", wireType)
+			}
+			m.Erased = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Erased |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -483,6 +483,7 @@ type Proposal struct {
 	HistoryPins  *HistoryPins  `protobuf:"bytes,45,opt,name=history_pins,json=historyPins,proto3" json:"history_pins,omitempty"`
 	RulesUpdate  *RulesUpdate  `protobuf:"bytes,46,opt,name=rules_update,json=rulesUpdate,proto3" json:"rules_update,omitempty"`
 	LimitsUpdate *LimitsUpdate `protobuf:"bytes,47,opt,name=limits_update,json=limitsUpdate,proto3" json:"limits_update,omitempty"`
+	Erase        *Erase        `protobuf:"bytes,55,opt,name=erase,proto3" json:"erase,omitempty"`
 	// Of the directory:
 	Birth      *Birth      `protobuf:"bytes,8,opt,name=birth,proto3" json:"birth,omitempty"`
 	NodeUp     *NodeUp     `protobuf:"bytes,9,opt,name=node_up,json=nodeUp,proto3" json:"node_up,omitempty"`
@@ -721,6 +722,13 @@ func (x *Proposal) GetRulesUpdate() *RulesUpdate {
 func (x *Proposal) GetLimitsUpdate() *LimitsUpdate {
 	if x != nil {
 		return x.LimitsUpdate
+	}
+	return nil
+}
+
+func (x *Proposal) GetErase() *Erase {
+	if x != nil {
+		return x.Erase
 	}
 	return nil
 }
@@ -7143,7 +7151,9 @@ type LoadRecord struct {
 	// wall_ms is when it was queued, in milliseconds since 1970.
 	WallMs uint64 `protobuf:"varint,5,opt,name=wall_ms,json=wallMs,proto3" json:"wall_ms,omitempty"`
 	// wall_us takes its place in a history.
-	WallUs        uint64 `protobuf:"fixed64,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
+	WallUs uint64 `protobuf:"fixed64,6,opt,name=wall_us,json=wallUs,proto3" json:"wall_us,omitempty"`
+	// skipped, of format 19, is how many offsets of a history lie unused before this record, because their messages were erased.
+	Skipped       uint32 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7220,6 +7230,13 @@ func (x *LoadRecord) GetWallUs() uint64 {
 	return 0
 }
 
+func (x *LoadRecord) GetSkipped() uint32 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
 // DiskBudget limits the tails of a shard's queues, in bytes of records before compression.
 type DiskBudget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -7282,7 +7299,9 @@ type Refill struct {
 	// from is the offset of the first record. The Refill is taken only if the cursor is there.
 	From uint64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	// records are encoded as in a block: see package spool.
-	Records       []byte `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	Records []byte `protobuf:"bytes,3,opt,name=records,proto3" json:"records,omitempty"`
+	// rewrites, of format 19, is that of SpoolRow before the records were read. The Refill is taken only if it still is.
+	Rewrites      uint64 `protobuf:"varint,4,opt,name=rewrites,proto3" json:"rewrites,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7336,6 +7355,13 @@ func (x *Refill) GetRecords() []byte {
 		return x.Records
 	}
 	return nil
+}
+
+func (x *Refill) GetRewrites() uint64 {
+	if x != nil {
+		return x.Rewrites
+	}
+	return 0
 }
 
 // Cut removes the unsent messages of a queue that came before a time on the shard's clock.
@@ -7521,13 +7547,13 @@ var File_stream_proto protoreflect.FileDescriptor
 
 const file_stream_proto_rawDesc = "" +
 	"\n" +
-	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
+	"\fstream.proto\x12\bshoal.v1\x1a\x0fdirectory.proto\x1a\verase.proto\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
 	"room.proto\x1a\vusers.proto\"\x85\x01\n" +
 	"\x05Entry\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x19\n" +
 	"\bclock_ms\x18\x02 \x01(\x04R\aclockMs\x120\n" +
 	"\tproposals\x18\x03 \x03(\v2\x12.shoal.v1.ProposalR\tproposals\x12\x17\n" +
-	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\xe6\x0e\n" +
+	"\awall_us\x18\x04 \x01(\x06R\x06wallUs\"\x8d\x0f\n" +
 	"\bProposal\x12%\n" +
 	"\x05batch\x18\x01 \x01(\v2\x0f.shoal.v1.BatchR\x05batch\x12%\n" +
 	"\x05fence\x18\x02 \x01(\v2\x0f.shoal.v1.FenceR\x05fence\x12A\n" +
@@ -7557,6 +7583,7 @@ const file_stream_proto_rawDesc = "" +
 	"\fhistory_pins\x18- \x01(\v2\x15.shoal.v1.HistoryPinsR\vhistoryPins\x128\n" +
 	"\frules_update\x18. \x01(\v2\x15.shoal.v1.RulesUpdateR\vrulesUpdate\x12;\n" +
 	"\rlimits_update\x18/ \x01(\v2\x16.shoal.v1.LimitsUpdateR\flimitsUpdate\x12%\n" +
+	"\x05erase\x187 \x01(\v2\x0f.shoal.v1.EraseR\x05erase\x12%\n" +
 	"\x05birth\x18\b \x01(\v2\x0f.shoal.v1.BirthR\x05birth\x12)\n" +
 	"\anode_up\x18\t \x01(\v2\x10.shoal.v1.NodeUpR\x06nodeUp\x12/\n" +
 	"\tnode_down\x18\n" +
@@ -8146,7 +8173,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12.\n" +
 	"\arecords\x18\x03 \x03(\v2\x14.shoal.v1.LoadRecordR\arecords\x12\x16\n" +
-	"\x06offset\x18\x04 \x01(\x04R\x06offset\"\xb7\x01\n" +
+	"\x06offset\x18\x04 \x01(\x04R\x06offset\"\xd1\x01\n" +
 	"\n" +
 	"LoadRecord\x12+\n" +
 	"\amessage\x18\x01 \x01(\v2\x11.shoal.v1.MessageR\amessage\x12\x12\n" +
@@ -8154,15 +8181,17 @@ const file_stream_proto_rawDesc = "" +
 	"\videntifiers\x18\x03 \x03(\rR\videntifiers\x12\x14\n" +
 	"\x05share\x18\x04 \x01(\tR\x05share\x12\x17\n" +
 	"\awall_ms\x18\x05 \x01(\x04R\x06wallMs\x12\x17\n" +
-	"\awall_us\x18\x06 \x01(\x06R\x06wallUs\"<\n" +
+	"\awall_us\x18\x06 \x01(\x06R\x06wallUs\x12\x18\n" +
+	"\askipped\x18\a \x01(\rR\askipped\"<\n" +
 	"\n" +
 	"DiskBudget\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\x12\x18\n" +
-	"\areclaim\x18\x02 \x01(\x04R\areclaim\"L\n" +
+	"\areclaim\x18\x02 \x01(\x04R\areclaim\"h\n" +
 	"\x06Refill\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x18\n" +
-	"\arecords\x18\x03 \x01(\fR\arecords\":\n" +
+	"\arecords\x18\x03 \x01(\fR\arecords\x12\x1a\n" +
+	"\brewrites\x18\x04 \x01(\x04R\brewrites\":\n" +
 	"\x03Cut\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1b\n" +
 	"\tbefore_ms\x18\x02 \x01(\x04R\bbeforeMs\"]\n" +
@@ -8311,32 +8340,33 @@ var file_stream_proto_goTypes = []any{
 	(*Room)(nil),                 // 85: shoal.v1.Room
 	(*RulesStamp)(nil),           // 86: shoal.v1.RulesStamp
 	(*HistoryPins)(nil),          // 87: shoal.v1.HistoryPins
-	(*Birth)(nil),                // 88: shoal.v1.Birth
-	(*NodeUp)(nil),               // 89: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 90: shoal.v1.NodeDown
-	(*Place)(nil),                // 91: shoal.v1.Place
-	(*SetNode)(nil),              // 92: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 93: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 94: shoal.v1.SetBan
-	(*AddShards)(nil),            // 95: shoal.v1.AddShards
-	(*Transfer)(nil),             // 96: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 97: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 98: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 99: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 100: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 101: shoal.v1.HistoryCommand
-	(*HistoryReplayCommand)(nil), // 102: shoal.v1.HistoryReplayCommand
-	(*Message)(nil),              // 103: shoal.v1.Message
-	(*Will)(nil),                 // 104: shoal.v1.Will
-	(*Receiver)(nil),             // 105: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 106: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 107: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 108: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 109: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 110: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 111: shoal.v1.LoadHistory
-	(*HistoryReplay)(nil),        // 112: shoal.v1.HistoryReplay
-	(*Login)(nil),                // 113: shoal.v1.Login
+	(*Erase)(nil),                // 88: shoal.v1.Erase
+	(*Birth)(nil),                // 89: shoal.v1.Birth
+	(*NodeUp)(nil),               // 90: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 91: shoal.v1.NodeDown
+	(*Place)(nil),                // 92: shoal.v1.Place
+	(*SetNode)(nil),              // 93: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 94: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 95: shoal.v1.SetBan
+	(*AddShards)(nil),            // 96: shoal.v1.AddShards
+	(*Transfer)(nil),             // 97: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 98: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 99: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 100: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 101: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 102: shoal.v1.HistoryCommand
+	(*HistoryReplayCommand)(nil), // 103: shoal.v1.HistoryReplayCommand
+	(*Message)(nil),              // 104: shoal.v1.Message
+	(*Will)(nil),                 // 105: shoal.v1.Will
+	(*Receiver)(nil),             // 106: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 107: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 108: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 109: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 110: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 111: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 112: shoal.v1.LoadHistory
+	(*HistoryReplay)(nil),        // 113: shoal.v1.HistoryReplay
+	(*Login)(nil),                // 114: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
@@ -8367,132 +8397,133 @@ var file_stream_proto_depIdxs = []int32{
 	87,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
 	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
-	88,  // 28: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	89,  // 29: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	90,  // 30: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	91,  // 31: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	92,  // 32: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	93,  // 33: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	94,  // 34: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	95,  // 35: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	96,  // 36: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	97,  // 37: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	98,  // 38: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	99,  // 39: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	100, // 40: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
-	7,   // 41: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
-	8,   // 42: shoal.v1.Command.append:type_name -> shoal.v1.Append
-	12,  // 43: shoal.v1.Command.open:type_name -> shoal.v1.Open
-	25,  // 44: shoal.v1.Command.close:type_name -> shoal.v1.Close
-	26,  // 45: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
-	27,  // 46: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
-	29,  // 47: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
-	30,  // 48: shoal.v1.Command.received:type_name -> shoal.v1.Received
-	33,  // 49: shoal.v1.Command.released:type_name -> shoal.v1.Released
-	34,  // 50: shoal.v1.Command.release:type_name -> shoal.v1.Release
-	35,  // 51: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	41,  // 52: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
-	11,  // 53: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
-	22,  // 54: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	38,  // 55: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	101, // 56: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
-	21,  // 57: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
-	14,  // 58: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
-	13,  // 59: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	102, // 60: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
-	103, // 61: shoal.v1.Append.message:type_name -> shoal.v1.Message
-	9,   // 62: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
-	32,  // 63: shoal.v1.Pick.without:type_name -> shoal.v1.Target
-	10,  // 64: shoal.v1.Pick.home:type_name -> shoal.v1.Home
-	0,   // 65: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	103, // 66: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	104, // 67: shoal.v1.Open.will:type_name -> shoal.v1.Will
-	23,  // 68: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	86,  // 69: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
-	0,   // 70: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	16,  // 71: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	105, // 72: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	106, // 73: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
-	19,  // 74: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
-	18,  // 75: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
-	23,  // 76: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
-	0,   // 77: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
-	24,  // 78: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
-	0,   // 79: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	107, // 80: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	103, // 81: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	103, // 82: shoal.v1.Received.message:type_name -> shoal.v1.Message
-	32,  // 83: shoal.v1.Received.targets:type_name -> shoal.v1.Target
-	31,  // 84: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
-	32,  // 85: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
-	9,   // 86: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	37,  // 87: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	108, // 88: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 89: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	23,  // 90: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	39,  // 91: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	37,  // 92: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	109, // 93: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	110, // 94: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	103, // 95: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	103, // 96: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	43,  // 97: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	103, // 98: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	103, // 99: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	50,  // 100: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	32,  // 101: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	31,  // 102: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	52,  // 103: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	53,  // 104: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	54,  // 105: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	57,  // 106: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	58,  // 107: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	59,  // 108: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	76,  // 109: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	111, // 110: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	103, // 111: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	104, // 112: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	107, // 113: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	23,  // 114: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	55,  // 115: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36,  // 116: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	28,  // 117: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	112, // 118: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
-	56,  // 119: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	103, // 120: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	104, // 121: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	103, // 122: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 123: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	56,  // 124: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	52,  // 125: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	53,  // 126: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	62,  // 127: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	61,  // 128: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	48,  // 129: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	113, // 130: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 131: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 132: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	103, // 133: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	68,  // 134: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	67,  // 135: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 136: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 137: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	71,  // 138: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 139: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	71,  // 140: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 141: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 142: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	72,  // 143: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	74,  // 144: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	75,  // 145: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	73,  // 146: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	77,  // 147: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	103, // 148: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	149, // [149:149] is the sub-list for method output_type
-	149, // [149:149] is the sub-list for method input_type
-	149, // [149:149] is the sub-list for extension type_name
-	149, // [149:149] is the sub-list for extension extendee
-	0,   // [0:149] is the sub-list for field type_name
+	88,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
+	89,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	90,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	91,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	92,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	93,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	94,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	95,  // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	96,  // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	97,  // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	98,  // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	99,  // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	100, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	101, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	7,   // 42: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
+	8,   // 43: shoal.v1.Command.append:type_name -> shoal.v1.Append
+	12,  // 44: shoal.v1.Command.open:type_name -> shoal.v1.Open
+	25,  // 45: shoal.v1.Command.close:type_name -> shoal.v1.Close
+	26,  // 46: shoal.v1.Command.drained:type_name -> shoal.v1.Drained
+	27,  // 47: shoal.v1.Command.subscribe:type_name -> shoal.v1.Subscribe
+	29,  // 48: shoal.v1.Command.unsubscribe:type_name -> shoal.v1.Unsubscribe
+	30,  // 49: shoal.v1.Command.received:type_name -> shoal.v1.Received
+	33,  // 50: shoal.v1.Command.released:type_name -> shoal.v1.Released
+	34,  // 51: shoal.v1.Command.release:type_name -> shoal.v1.Release
+	35,  // 52: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
+	41,  // 53: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	11,  // 54: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
+	22,  // 55: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
+	38,  // 56: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	102, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	21,  // 58: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
+	14,  // 59: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
+	13,  // 60: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
+	103, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
+	104, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	9,   // 63: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
+	32,  // 64: shoal.v1.Pick.without:type_name -> shoal.v1.Target
+	10,  // 65: shoal.v1.Pick.home:type_name -> shoal.v1.Home
+	0,   // 66: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
+	104, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	105, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	23,  // 69: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
+	86,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	0,   // 71: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	16,  // 72: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
+	106, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	107, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	19,  // 75: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
+	18,  // 76: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
+	23,  // 77: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
+	0,   // 78: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
+	24,  // 79: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
+	0,   // 80: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
+	108, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	104, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	104, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	32,  // 84: shoal.v1.Received.targets:type_name -> shoal.v1.Target
+	31,  // 85: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
+	32,  // 86: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
+	9,   // 87: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
+	37,  // 88: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	109, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	3,   // 90: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	23,  // 91: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	39,  // 92: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	37,  // 93: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	110, // 94: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	111, // 95: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	104, // 96: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	104, // 97: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	43,  // 98: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	104, // 99: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	104, // 100: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	50,  // 101: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	32,  // 102: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	31,  // 103: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	52,  // 104: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 105: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	54,  // 106: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	57,  // 107: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	58,  // 108: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	59,  // 109: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	76,  // 110: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	112, // 111: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	104, // 112: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	105, // 113: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	108, // 114: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 115: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	55,  // 116: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 117: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 118: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	113, // 119: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
+	56,  // 120: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	104, // 121: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	105, // 122: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	104, // 123: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 124: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	56,  // 125: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	52,  // 126: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	53,  // 127: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	62,  // 128: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	61,  // 129: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	48,  // 130: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	114, // 131: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 132: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 133: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	104, // 134: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	68,  // 135: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	67,  // 136: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 137: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 138: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	71,  // 139: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 140: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	71,  // 141: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 142: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 143: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	72,  // 144: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	74,  // 145: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	75,  // 146: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	73,  // 147: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	77,  // 148: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	104, // 149: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -8501,6 +8532,7 @@ func file_stream_proto_init() {
 		return
 	}
 	file_directory_proto_init()
+	file_erase_proto_init()
 	file_history_proto_init()
 	file_message_proto_init()
 	file_room_proto_init()

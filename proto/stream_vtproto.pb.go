@@ -122,6 +122,18 @@ func (m *Proposal) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0xe2
 	}
+	if m.Erase != nil {
+		size, err := m.Erase.MarshalToSizedBufferVT(dAtA[:i])
+		if err != nil {
+			return 0, err
+		}
+		i -= size
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+		i--
+		dAtA[i] = 0x3
+		i--
+		dAtA[i] = 0xba
+	}
 	if m.LimitsUpdate != nil {
 		size, err := m.LimitsUpdate.MarshalToSizedBufferVT(dAtA[:i])
 		if err != nil {
@@ -6375,6 +6387,11 @@ func (m *LoadRecord) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Skipped != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Skipped))
+		i--
+		dAtA[i] = 0x38
+	}
 	if m.WallUs != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.WallUs))
@@ -6503,6 +6520,11 @@ func (m *Refill) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 	if m.unknownFields != nil {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
+	}
+	if m.Rewrites != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Rewrites))
+		i--
+		dAtA[i] = 0x20
 	}
 	if len(m.Records) > 0 {
 		i -= len(m.Records)
@@ -6857,6 +6879,10 @@ func (m *Proposal) SizeVT() (n int) {
 	}
 	if m.LimitsUpdate != nil {
 		l = m.LimitsUpdate.SizeVT()
+		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Erase != nil {
+		l = m.Erase.SizeVT()
 		n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
 	if m.RaiseVersion != nil {
@@ -9199,6 +9225,9 @@ func (m *LoadRecord) SizeVT() (n int) {
 	if m.WallUs != 0 {
 		n += 9
 	}
+	if m.Skipped != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Skipped))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -9234,6 +9263,9 @@ func (m *Refill) SizeVT() (n int) {
 	l = len(m.Records)
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
+	if m.Rewrites != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Rewrites))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -10874,6 +10906,42 @@ func (m *Proposal) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				m.LimitsUpdate = &LimitsUpdate{}
 			}
 			if err := m.LimitsUpdate.unmarshalVTDepth(dAtA[iNdEx:postIndex], dEpTh); err != nil {
+				return err
+			}
+			iNdEx = postIndex
+		case 55:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Erase", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			if m.Erase == nil {
+				m.Erase = &Erase{}
+			}
+			if err := m.Erase.UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
 				return err
 			}
 			iNdEx = postIndex
@@ -26621,6 +26689,25 @@ func (m *LoadRecord) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			}
 			m.WallUs = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 7:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Skipped", wireType)
+			}
+			m.Skipped = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Skipped |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
@@ -26849,6 +26936,25 @@ func (m *Refill) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				m.Records = []byte{}
 			}
 			iNdEx = postIndex
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Rewrites", wireType)
+			}
+			m.Rewrites = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Rewrites |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

@@ -100,9 +100,9 @@ func omitBefore(first uint64, v spool.View, state *shoalpb.HistoryState) {
 	}
 }
 
-// removedFrom returns how many records retention has removed from a history.
+// removedFrom returns how many records retention or an operator has removed from a history.
 func removedFrom(h *shoalpb.HistoryState) uint64 {
-	return h.GetRemovedForAge() + h.GetRemovedForSize() + h.GetRemovedForDisk()
+	return h.GetRemovedForAge() + h.GetRemovedForSize() + h.GetRemovedForDisk() + h.GetErased()
 }
 
 // addHistory adds the record of a history.
@@ -117,16 +117,20 @@ func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 	return x.addSize(state.SizeVT())
 }
 
-// historyWriter emits the records of one history, in runs without gaps.
+// historyWriter emits the records of one history, in runs without gaps but those of erased messages.
 type historyWriter struct {
 	to   *recorder
 	from uint64 // earlier offsets are left out
 	run  *shoalpb.LoadTail
 	size int
+	// next is the offset behind the run.
+	next      uint64
+	hasErased bool
 }
 
 func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: &shoalpb.LoadTail{Client: history.Session(state.Definition.Name)}}
+	w.hasErased = state.Erased > 0
 	for _, p := range v.Parts {
 		if p.To <= w.from {
 			continue
@@ -163,17 +167,25 @@ func (w *historyWriter) add(e spool.Entry) error {
 	if e.Offset < w.from {
 		return nil
 	}
-	if w.size >= loadBytes || e.Offset != w.run.Offset+uint64(len(w.run.Records)) {
+	skipped := e.Offset - w.next
+	isGap := skipped > 0 && !w.hasErased || skipped > spool.MaxSkipped
+	if isGap {
+		w.next, skipped = e.Offset, 0
+	}
+	if isGap || w.size >= loadBytes {
 		if err := w.flush(); err != nil {
 			return err
 		}
-		w.run.Offset = e.Offset
 	}
+	if len(w.run.Records) == 0 {
+		w.run.Offset = w.next
+	}
+	w.next = e.Offset + 1
 	r, _, err := spool.Decode(e.Data)
 	if err != nil {
 		return err
 	}
-	w.run.Records = append(w.run.Records, &shoalpb.LoadRecord{Message: shard.Remaining(r.Message, r.At, w.to.clock), WallUs: r.WallUs})
+	w.run.Records = append(w.run.Records, &shoalpb.LoadRecord{Message: shard.Remaining(r.Message, r.At, w.to.clock), WallUs: r.WallUs, Skipped: uint32(skipped)})
 	w.size += len(e.Data)
 	return nil
 }

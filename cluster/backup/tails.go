@@ -51,7 +51,7 @@ func (x *recorder) emitTail(t sessionTail, v spool.View) (err error) {
 			return err
 		}
 		size -= len(data)
-		if !shard.IsRemoved(t.row.Marks, offset) {
+		if !r.IsErased() && !shard.IsRemoved(t.row.Marks, offset) {
 			r.Message.PublishedUs = 0 // no part of the file's format
 			run.Records = append(run.Records, &shoalpb.LoadRecord{
 				Message: shard.Remaining(r.Message, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,

@@ -9,6 +9,7 @@ type Features struct {
 	Applies     bool // users, groups, histories and connectors say which apply manages them, and the directory keeps limits
 	Tenants     bool // the directory keeps tenants
 	Replays     bool // an operator may replay a range of a history into a session
+	Erases      bool // operators may erase the messages of some topics
 }
 
 // FeaturesOf returns the features of a format.
@@ -20,5 +21,6 @@ func FeaturesOf(format uint32) Features {
 		Tenants:     format >= FormatShortages,
 		Applies:     format >= FormatShortages,
 		Replays:     format >= FormatShortages,
+		Erases:      format >= FormatShortages,
 	}
 }

@@ -26,6 +26,7 @@ var sharedFlags = []struct{ title, command, names string }{
 	{"Text output", "config check", "output"},
 	{"Watch flag", "cluster members", "watch"},
 	{"Paging flags", "session list", "limit cursor"},
+	{"Time flags", "erase", "since until"},
 	{"Tenant flag", "session list", "tenant"},
 	{"Connection flags", "pub", "host port unix ws protocol-version keepalive username pw scram " +
 		"cafile capath tls-use-os-certs cert key insecure tls-version tls-alpn"},

@@ -14,7 +14,7 @@ var commandGroups = []struct {
 	{"Run a cluster", []string{"config", "dev", "fencing-agent", "init", "serve"}},
 	{"Send and receive messages", []string{"bench", "demo", "pub", "sub"}},
 	{"Control access", []string{"ban", "rule", "tenant", "user"}},
-	{"Keep and forward messages", []string{"connector", "history", "retained"}},
+	{"Keep and forward messages", []string{"connector", "erase", "history", "retained"}},
 	{"Manage clients", []string{"client", "queue", "session", "subscription"}},
 	{"Watch and troubleshoot", []string{"explain", "health", "readings", "top", "trace"}},
 	{"Maintain a cluster", []string{"apply", "backup", "cluster", "export", "restore"}},

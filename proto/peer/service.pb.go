@@ -28,9 +28,9 @@ var File_peer_service_proto protoreflect.FileDescriptor
 
 const file_peer_service_proto_rawDesc = "" +
 	"\n" +
-	"\x12peer/service.proto\x12\bshoal.v1\x1a\rabsence.proto\x1a\fbackup.proto\x1a\rhistory.proto\x1a\n" +
+	"\x12peer/service.proto\x12\bshoal.v1\x1a\rabsence.proto\x1a\fbackup.proto\x1a\verase.proto\x1a\rhistory.proto\x1a\n" +
 	"peer.proto\x1a\n" +
-	"room.proto2\x9a\f\n" +
+	"room.proto2\xd1\f\n" +
 	"\x04Peer\x12<\n" +
 	"\x06Append\x12\x17.shoal.v1.AppendRequest\x1a\x15.shoal.v1.AppendReply(\x010\x01\x126\n" +
 	"\x04Feed\x12\x15.shoal.v1.FeedRequest\x1a\x13.shoal.v1.FeedReply(\x010\x01\x12?\n" +
@@ -47,7 +47,8 @@ const file_peer_service_proto_rawDesc = "" +
 	"\aOperate\x12\x18.shoal.v1.OperateRequest\x1a\x16.shoal.v1.OperateReply\x12>\n" +
 	"\bSessions\x12\x19.shoal.v1.SessionsRequest\x1a\x17.shoal.v1.SessionsReply\x12A\n" +
 	"\tRegisters\x12\x1a.shoal.v1.RegistersRequest\x1a\x18.shoal.v1.RegistersReply\x12;\n" +
-	"\aHistory\x12\x18.shoal.v1.HistoryRequest\x1a\x16.shoal.v1.HistoryReply\x12>\n" +
+	"\aHistory\x12\x18.shoal.v1.HistoryRequest\x1a\x16.shoal.v1.HistoryReply\x125\n" +
+	"\x05Erase\x12\x16.shoal.v1.EraseRequest\x1a\x14.shoal.v1.EraseReply\x12>\n" +
 	"\bHoldings\x12\x19.shoal.v1.HoldingsRequest\x1a\x17.shoal.v1.HoldingsReply\x12;\n" +
 	"\aAbsence\x12\x18.shoal.v1.AbsenceRequest\x1a\x16.shoal.v1.AbsenceReply\x12;\n" +
 	"\aClients\x12\x18.shoal.v1.ClientsRequest\x1a\x16.shoal.v1.ClientsReply\x12/\n" +
@@ -76,42 +77,44 @@ var file_peer_service_proto_goTypes = []any{
 	(*proto.SessionsRequest)(nil),    // 13: shoal.v1.SessionsRequest
 	(*proto.RegistersRequest)(nil),   // 14: shoal.v1.RegistersRequest
 	(*proto.HistoryRequest)(nil),     // 15: shoal.v1.HistoryRequest
-	(*proto.HoldingsRequest)(nil),    // 16: shoal.v1.HoldingsRequest
-	(*proto.AbsenceRequest)(nil),     // 17: shoal.v1.AbsenceRequest
-	(*proto.ClientsRequest)(nil),     // 18: shoal.v1.ClientsRequest
-	(*proto.AskRequest)(nil),         // 19: shoal.v1.AskRequest
-	(*proto.WatchRequest)(nil),       // 20: shoal.v1.WatchRequest
-	(*proto.KickRequest)(nil),        // 21: shoal.v1.KickRequest
-	(*proto.HoldRequest)(nil),        // 22: shoal.v1.HoldRequest
-	(*proto.CopyRequest)(nil),        // 23: shoal.v1.CopyRequest
-	(*proto.LoadRequest)(nil),        // 24: shoal.v1.LoadRequest
-	(*proto.HelloRequest)(nil),       // 25: shoal.v1.HelloRequest
-	(*proto.AppendReply)(nil),        // 26: shoal.v1.AppendReply
-	(*proto.FeedReply)(nil),          // 27: shoal.v1.FeedReply
-	(*proto.ForwardReply)(nil),       // 28: shoal.v1.ForwardReply
-	(*proto.LeaseReply)(nil),         // 29: shoal.v1.LeaseReply
-	(*proto.AnnounceReply)(nil),      // 30: shoal.v1.AnnounceReply
-	(*proto.TakeoverReply)(nil),      // 31: shoal.v1.TakeoverReply
-	(*proto.AwaitReply)(nil),         // 32: shoal.v1.AwaitReply
-	(*proto.RetainedReply)(nil),      // 33: shoal.v1.RetainedReply
-	(*proto.SettleReply)(nil),        // 34: shoal.v1.SettleReply
-	(*proto.TransferReply)(nil),      // 35: shoal.v1.TransferReply
-	(*proto.ArriveReply)(nil),        // 36: shoal.v1.ArriveReply
-	(*proto.ReconfigureReply)(nil),   // 37: shoal.v1.ReconfigureReply
-	(*proto.OperateReply)(nil),       // 38: shoal.v1.OperateReply
-	(*proto.SessionsReply)(nil),      // 39: shoal.v1.SessionsReply
-	(*proto.RegistersReply)(nil),     // 40: shoal.v1.RegistersReply
-	(*proto.HistoryReply)(nil),       // 41: shoal.v1.HistoryReply
-	(*proto.HoldingsReply)(nil),      // 42: shoal.v1.HoldingsReply
-	(*proto.AbsenceReply)(nil),       // 43: shoal.v1.AbsenceReply
-	(*proto.ClientsReply)(nil),       // 44: shoal.v1.ClientsReply
-	(*proto.AskReply)(nil),           // 45: shoal.v1.AskReply
-	(*proto.WatchReply)(nil),         // 46: shoal.v1.WatchReply
-	(*proto.KickReply)(nil),          // 47: shoal.v1.KickReply
-	(*proto.HoldReply)(nil),          // 48: shoal.v1.HoldReply
-	(*proto.BackupBlock)(nil),        // 49: shoal.v1.BackupBlock
-	(*proto.LoadReply)(nil),          // 50: shoal.v1.LoadReply
-	(*proto.HelloReply)(nil),         // 51: shoal.v1.HelloReply
+	(*proto.EraseRequest)(nil),       // 16: shoal.v1.EraseRequest
+	(*proto.HoldingsRequest)(nil),    // 17: shoal.v1.HoldingsRequest
+	(*proto.AbsenceRequest)(nil),     // 18: shoal.v1.AbsenceRequest
+	(*proto.ClientsRequest)(nil),     // 19: shoal.v1.ClientsRequest
+	(*proto.AskRequest)(nil),         // 20: shoal.v1.AskRequest
+	(*proto.WatchRequest)(nil),       // 21: shoal.v1.WatchRequest
+	(*proto.KickRequest)(nil),        // 22: shoal.v1.KickRequest
+	(*proto.HoldRequest)(nil),        // 23: shoal.v1.HoldRequest
+	(*proto.CopyRequest)(nil),        // 24: shoal.v1.CopyRequest
+	(*proto.LoadRequest)(nil),        // 25: shoal.v1.LoadRequest
+	(*proto.HelloRequest)(nil),       // 26: shoal.v1.HelloRequest
+	(*proto.AppendReply)(nil),        // 27: shoal.v1.AppendReply
+	(*proto.FeedReply)(nil),          // 28: shoal.v1.FeedReply
+	(*proto.ForwardReply)(nil),       // 29: shoal.v1.ForwardReply
+	(*proto.LeaseReply)(nil),         // 30: shoal.v1.LeaseReply
+	(*proto.AnnounceReply)(nil),      // 31: shoal.v1.AnnounceReply
+	(*proto.TakeoverReply)(nil),      // 32: shoal.v1.TakeoverReply
+	(*proto.AwaitReply)(nil),         // 33: shoal.v1.AwaitReply
+	(*proto.RetainedReply)(nil),      // 34: shoal.v1.RetainedReply
+	(*proto.SettleReply)(nil),        // 35: shoal.v1.SettleReply
+	(*proto.TransferReply)(nil),      // 36: shoal.v1.TransferReply
+	(*proto.ArriveReply)(nil),        // 37: shoal.v1.ArriveReply
+	(*proto.ReconfigureReply)(nil),   // 38: shoal.v1.ReconfigureReply
+	(*proto.OperateReply)(nil),       // 39: shoal.v1.OperateReply
+	(*proto.SessionsReply)(nil),      // 40: shoal.v1.SessionsReply
+	(*proto.RegistersReply)(nil),     // 41: shoal.v1.RegistersReply
+	(*proto.HistoryReply)(nil),       // 42: shoal.v1.HistoryReply
+	(*proto.EraseReply)(nil),         // 43: shoal.v1.EraseReply
+	(*proto.HoldingsReply)(nil),      // 44: shoal.v1.HoldingsReply
+	(*proto.AbsenceReply)(nil),       // 45: shoal.v1.AbsenceReply
+	(*proto.ClientsReply)(nil),       // 46: shoal.v1.ClientsReply
+	(*proto.AskReply)(nil),           // 47: shoal.v1.AskReply
+	(*proto.WatchReply)(nil),         // 48: shoal.v1.WatchReply
+	(*proto.KickReply)(nil),          // 49: shoal.v1.KickReply
+	(*proto.HoldReply)(nil),          // 50: shoal.v1.HoldReply
+	(*proto.BackupBlock)(nil),        // 51: shoal.v1.BackupBlock
+	(*proto.LoadReply)(nil),          // 52: shoal.v1.LoadReply
+	(*proto.HelloReply)(nil),         // 53: shoal.v1.HelloReply
 }
 var file_peer_service_proto_depIdxs = []int32{
 	0,  // 0: shoal.v1.Peer.Append:input_type -> shoal.v1.AppendRequest
@@ -130,44 +133,46 @@ var file_peer_service_proto_depIdxs = []int32{
 	13, // 13: shoal.v1.Peer.Sessions:input_type -> shoal.v1.SessionsRequest
 	14, // 14: shoal.v1.Peer.Registers:input_type -> shoal.v1.RegistersRequest
 	15, // 15: shoal.v1.Peer.History:input_type -> shoal.v1.HistoryRequest
-	16, // 16: shoal.v1.Peer.Holdings:input_type -> shoal.v1.HoldingsRequest
-	17, // 17: shoal.v1.Peer.Absence:input_type -> shoal.v1.AbsenceRequest
-	18, // 18: shoal.v1.Peer.Clients:input_type -> shoal.v1.ClientsRequest
-	19, // 19: shoal.v1.Peer.Ask:input_type -> shoal.v1.AskRequest
-	20, // 20: shoal.v1.Peer.Watch:input_type -> shoal.v1.WatchRequest
-	21, // 21: shoal.v1.Peer.Kick:input_type -> shoal.v1.KickRequest
-	22, // 22: shoal.v1.Peer.Hold:input_type -> shoal.v1.HoldRequest
-	23, // 23: shoal.v1.Peer.Copy:input_type -> shoal.v1.CopyRequest
-	24, // 24: shoal.v1.Peer.Load:input_type -> shoal.v1.LoadRequest
-	25, // 25: shoal.v1.Peer.Hello:input_type -> shoal.v1.HelloRequest
-	26, // 26: shoal.v1.Peer.Append:output_type -> shoal.v1.AppendReply
-	27, // 27: shoal.v1.Peer.Feed:output_type -> shoal.v1.FeedReply
-	28, // 28: shoal.v1.Peer.Forward:output_type -> shoal.v1.ForwardReply
-	29, // 29: shoal.v1.Peer.Lease:output_type -> shoal.v1.LeaseReply
-	30, // 30: shoal.v1.Peer.Announce:output_type -> shoal.v1.AnnounceReply
-	31, // 31: shoal.v1.Peer.Takeover:output_type -> shoal.v1.TakeoverReply
-	32, // 32: shoal.v1.Peer.Await:output_type -> shoal.v1.AwaitReply
-	33, // 33: shoal.v1.Peer.Retained:output_type -> shoal.v1.RetainedReply
-	34, // 34: shoal.v1.Peer.Settle:output_type -> shoal.v1.SettleReply
-	35, // 35: shoal.v1.Peer.Transfer:output_type -> shoal.v1.TransferReply
-	36, // 36: shoal.v1.Peer.Arrive:output_type -> shoal.v1.ArriveReply
-	37, // 37: shoal.v1.Peer.Reconfigure:output_type -> shoal.v1.ReconfigureReply
-	38, // 38: shoal.v1.Peer.Operate:output_type -> shoal.v1.OperateReply
-	39, // 39: shoal.v1.Peer.Sessions:output_type -> shoal.v1.SessionsReply
-	40, // 40: shoal.v1.Peer.Registers:output_type -> shoal.v1.RegistersReply
-	41, // 41: shoal.v1.Peer.History:output_type -> shoal.v1.HistoryReply
-	42, // 42: shoal.v1.Peer.Holdings:output_type -> shoal.v1.HoldingsReply
-	43, // 43: shoal.v1.Peer.Absence:output_type -> shoal.v1.AbsenceReply
-	44, // 44: shoal.v1.Peer.Clients:output_type -> shoal.v1.ClientsReply
-	45, // 45: shoal.v1.Peer.Ask:output_type -> shoal.v1.AskReply
-	46, // 46: shoal.v1.Peer.Watch:output_type -> shoal.v1.WatchReply
-	47, // 47: shoal.v1.Peer.Kick:output_type -> shoal.v1.KickReply
-	48, // 48: shoal.v1.Peer.Hold:output_type -> shoal.v1.HoldReply
-	49, // 49: shoal.v1.Peer.Copy:output_type -> shoal.v1.BackupBlock
-	50, // 50: shoal.v1.Peer.Load:output_type -> shoal.v1.LoadReply
-	51, // 51: shoal.v1.Peer.Hello:output_type -> shoal.v1.HelloReply
-	26, // [26:52] is the sub-list for method output_type
-	0,  // [0:26] is the sub-list for method input_type
+	16, // 16: shoal.v1.Peer.Erase:input_type -> shoal.v1.EraseRequest
+	17, // 17: shoal.v1.Peer.Holdings:input_type -> shoal.v1.HoldingsRequest
+	18, // 18: shoal.v1.Peer.Absence:input_type -> shoal.v1.AbsenceRequest
+	19, // 19: shoal.v1.Peer.Clients:input_type -> shoal.v1.ClientsRequest
+	20, // 20: shoal.v1.Peer.Ask:input_type -> shoal.v1.AskRequest
+	21, // 21: shoal.v1.Peer.Watch:input_type -> shoal.v1.WatchRequest
+	22, // 22: shoal.v1.Peer.Kick:input_type -> shoal.v1.KickRequest
+	23, // 23: shoal.v1.Peer.Hold:input_type -> shoal.v1.HoldRequest
+	24, // 24: shoal.v1.Peer.Copy:input_type -> shoal.v1.CopyRequest
+	25, // 25: shoal.v1.Peer.Load:input_type -> shoal.v1.LoadRequest
+	26, // 26: shoal.v1.Peer.Hello:input_type -> shoal.v1.HelloRequest
+	27, // 27: shoal.v1.Peer.Append:output_type -> shoal.v1.AppendReply
+	28, // 28: shoal.v1.Peer.Feed:output_type -> shoal.v1.FeedReply
+	29, // 29: shoal.v1.Peer.Forward:output_type -> shoal.v1.ForwardReply
+	30, // 30: shoal.v1.Peer.Lease:output_type -> shoal.v1.LeaseReply
+	31, // 31: shoal.v1.Peer.Announce:output_type -> shoal.v1.AnnounceReply
+	32, // 32: shoal.v1.Peer.Takeover:output_type -> shoal.v1.TakeoverReply
+	33, // 33: shoal.v1.Peer.Await:output_type -> shoal.v1.AwaitReply
+	34, // 34: shoal.v1.Peer.Retained:output_type -> shoal.v1.RetainedReply
+	35, // 35: shoal.v1.Peer.Settle:output_type -> shoal.v1.SettleReply
+	36, // 36: shoal.v1.Peer.Transfer:output_type -> shoal.v1.TransferReply
+	37, // 37: shoal.v1.Peer.Arrive:output_type -> shoal.v1.ArriveReply
+	38, // 38: shoal.v1.Peer.Reconfigure:output_type -> shoal.v1.ReconfigureReply
+	39, // 39: shoal.v1.Peer.Operate:output_type -> shoal.v1.OperateReply
+	40, // 40: shoal.v1.Peer.Sessions:output_type -> shoal.v1.SessionsReply
+	41, // 41: shoal.v1.Peer.Registers:output_type -> shoal.v1.RegistersReply
+	42, // 42: shoal.v1.Peer.History:output_type -> shoal.v1.HistoryReply
+	43, // 43: shoal.v1.Peer.Erase:output_type -> shoal.v1.EraseReply
+	44, // 44: shoal.v1.Peer.Holdings:output_type -> shoal.v1.HoldingsReply
+	45, // 45: shoal.v1.Peer.Absence:output_type -> shoal.v1.AbsenceReply
+	46, // 46: shoal.v1.Peer.Clients:output_type -> shoal.v1.ClientsReply
+	47, // 47: shoal.v1.Peer.Ask:output_type -> shoal.v1.AskReply
+	48, // 48: shoal.v1.Peer.Watch:output_type -> shoal.v1.WatchReply
+	49, // 49: shoal.v1.Peer.Kick:output_type -> shoal.v1.KickReply
+	50, // 50: shoal.v1.Peer.Hold:output_type -> shoal.v1.HoldReply
+	51, // 51: shoal.v1.Peer.Copy:output_type -> shoal.v1.BackupBlock
+	52, // 52: shoal.v1.Peer.Load:output_type -> shoal.v1.LoadReply
+	53, // 53: shoal.v1.Peer.Hello:output_type -> shoal.v1.HelloReply
+	27, // [27:54] is the sub-list for method output_type
+	0,  // [0:27] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

@@ -39,6 +39,7 @@ const (
 	Peer_Sessions_FullMethodName    = "/shoal.v1.Peer/Sessions"
 	Peer_Registers_FullMethodName   = "/shoal.v1.Peer/Registers"
 	Peer_History_FullMethodName     = "/shoal.v1.Peer/History"
+	Peer_Erase_FullMethodName       = "/shoal.v1.Peer/Erase"
 	Peer_Holdings_FullMethodName    = "/shoal.v1.Peer/Holdings"
 	Peer_Absence_FullMethodName     = "/shoal.v1.Peer/Absence"
 	Peer_Clients_FullMethodName     = "/shoal.v1.Peer/Clients"
@@ -92,6 +93,8 @@ type PeerClient interface {
 	Registers(ctx context.Context, in *proto.RegistersRequest, opts ...grpc.CallOption) (*proto.RegistersReply, error)
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(ctx context.Context, in *proto.HistoryRequest, opts ...grpc.CallOption) (*proto.HistoryReply, error)
+	// Erase takes a step of an erase, at a shard's leader or at any node.
+	Erase(ctx context.Context, in *proto.EraseRequest, opts ...grpc.CallOption) (*proto.EraseReply, error)
 	// Holdings tells who takes a shard's part of the disks, at its leader.
 	Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error)
 	// Absence tells a process that has come back from a fence what it has missed.
@@ -292,6 +295,16 @@ func (c *peerClient) History(ctx context.Context, in *proto.HistoryRequest, opts
 	return out, nil
 }
 
+func (c *peerClient) Erase(ctx context.Context, in *proto.EraseRequest, opts ...grpc.CallOption) (*proto.EraseReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(proto.EraseReply)
+	err := c.cc.Invoke(ctx, Peer_Erase_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *peerClient) Holdings(ctx context.Context, in *proto.HoldingsRequest, opts ...grpc.CallOption) (*proto.HoldingsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(proto.HoldingsReply)
@@ -460,6 +473,8 @@ type PeerServer interface {
 	Registers(context.Context, *proto.RegistersRequest) (*proto.RegistersReply, error)
 	// History describes the histories of a shard, or reads a page of one, at its leader.
 	History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error)
+	// Erase takes a step of an erase, at a shard's leader or at any node.
+	Erase(context.Context, *proto.EraseRequest) (*proto.EraseReply, error)
 	// Holdings tells who takes a shard's part of the disks, at its leader.
 	Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error)
 	// Absence tells a process that has come back from a fence what it has missed.
@@ -534,6 +549,9 @@ func (UnimplementedPeerServer) Registers(context.Context, *proto.RegistersReques
 }
 func (UnimplementedPeerServer) History(context.Context, *proto.HistoryRequest) (*proto.HistoryReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method History not implemented")
+}
+func (UnimplementedPeerServer) Erase(context.Context, *proto.EraseRequest) (*proto.EraseReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method Erase not implemented")
 }
 func (UnimplementedPeerServer) Holdings(context.Context, *proto.HoldingsRequest) (*proto.HoldingsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method Holdings not implemented")
@@ -829,6 +847,24 @@ func _Peer_History_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peer_Erase_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(proto.EraseRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeerServer).Erase(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peer_Erase_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeerServer).Erase(ctx, req.(*proto.EraseRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Peer_Holdings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(proto.HoldingsRequest)
 	if err := dec(in); err != nil {
@@ -1042,6 +1078,10 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "History",
 			Handler:    _Peer_History_Handler,
+		},
+		{
+			MethodName: "Erase",
+			Handler:    _Peer_Erase_Handler,
 		},
 		{
 			MethodName: "Holdings",

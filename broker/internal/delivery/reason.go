@@ -36,11 +36,13 @@ const (
 	Refused
 	// TooFarBehind is Closed if the node has ended the connection because of what waited for the client.
 	TooFarBehind
+	// Erased: an operator has erased it. Its name is that of the same loss in a shard.
+	Erased
 	NumReasons
 )
 
 // ReasonNames are the names of the reasons in metrics and logs.
-var ReasonNames = [NumReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed", "refused_by_client", "too_far_behind"}
+var ReasonNames = [NumReasons]string{"output_full", "queue_full", "packet_too_large", "connection_closed", "expired", "memory", "dropped_oldest", "no_member", "passed_on", "not_authorized", "user_unconfirmed", "refused_by_client", "too_far_behind", "cut"}
 
 // IsRefusal reports whether another client may be able to receive the message although this
 // one may not.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	"github.com/shoalmq/shoal/storage"
 )
 
 const (
@@ -39,6 +40,7 @@ type keptPart struct {
 type keptKey struct {
 	group       uint32
 	spool, from uint64
+	sum         uint32
 	topics      spool.Topics
 }
 
@@ -48,7 +50,7 @@ func newHistoryFiles() *historyFiles {
 
 // read returns the records of some topics in a part, which are read only. bytes is how much it had to read for them.
 func (f *historyFiles) read(ctx context.Context, g Replica, id uint64, p *spool.Part, t spool.Topics) (entries []spool.Entry, bytes int, err error) {
-	key := keptKey{g.ID(), id, p.From, t}
+	key := keptKey{g.ID(), id, p.From, p.Sum, t}
 	if kept := f.find(key); kept != nil {
 		return kept.entries, len(kept.entries) * entryMemory, nil
 	}
@@ -63,6 +65,11 @@ func (f *historyFiles) read(ctx context.Context, g Replica, id uint64, p *spool.
 	}
 	entries, bytes, err = spool.ReadByTopic(p, t, func(from, to uint64) ([]spool.Block, error) {
 		return spoolBlocks(g.State().ReadBlocks(id, from, to))
+	})
+	g.Read(func(m *Machine) {
+		if !m.HasPart(id, p.From, p.Sum) { // an erase may have replaced the file between two reads
+			entries, err = nil, storage.ErrNoBlock
+		}
 	})
 	if err == nil && bytes > 2*historyStepBytes {
 		f.keep(&keptPart{key, entries, bytes + len(entries)*entryMemory})

@@ -150,7 +150,7 @@ func (p *historyPage) readStep(ctx context.Context, step *shard.HistoryStep) err
 // handleBadFile skips and counts the records that no replica has. For a file that may be repaired, it returns an error.
 func (p *historyPage) handleBadFile(step *shard.HistoryStep, err error) error {
 	switch c := step.Cursor; {
-	case errors.Is(err, storage.ErrNoBlock): // retention has just removed it
+	case errors.Is(err, storage.ErrNoBlock): // retention has just removed it, or an erase has replaced it
 		return nil
 	case !errors.Is(err, storage.ErrBadPart):
 		return err

@@ -167,9 +167,10 @@ func (h *historyReaders) readPage(ctx context.Context, client string, r shard.Re
 	}
 	r.Subscription = proto.CloneOf(r.Subscription)
 	r.Subscription.History = place.ahead
+	erases := h.shard.erases.Load()
 	reply, err := h.leads.Follow(ctx, client, r)
-	if err != nil {
-		return // the term is over
+	if err != nil || h.shard.erases.Load() != erases {
+		return // the term is over, or the page has to be read again
 	}
 	h.setAtEnd(readerKey{client, r.Subscription.Filter}, reply.AtEnd)
 	next := reply.Next

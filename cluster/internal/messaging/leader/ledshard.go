@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
@@ -15,7 +16,7 @@ import (
 )
 
 // ledShard is a shard during one term in which this node leads it. A Lead and its parts read the shard's
-// state and propose commands through it. Only heirs changes.
+// state and propose commands through it. Only heirs and erases change.
 type ledShard struct {
 	config  *Config
 	view    *routing.View
@@ -23,6 +24,8 @@ type ledShard struct {
 	term    uint64
 	tasks   *task.Set // the goroutines of the lead; its context ends with the term
 	heirs   heirs
+	// erases counts the searches of the queues for messages to erase. A page of a history that was read before one may have some.
+	erases atomic.Uint64
 }
 
 func (s *ledShard) fenceNumber() (number uint64) {

@@ -138,11 +138,11 @@ func (s *ledShard) countOldRecords(ctx context.Context, t shard.Tail, before uin
 		case part != nil && part.MinAt >= before:
 			isOld = false
 		case part != nil && part.MaxAt < before:
-			old.add(part.To-offset, part.MinAt, part.MaxAt)
+			old.add(min(part.To-offset, part.Len()), part.MinAt, part.MaxAt)
 			offset = part.To
 		default:
 			err = s.scanBlock(ctx, t.ID, offset, func(at uint64, r *spool.Record) bool {
-				if offset, isOld = at+1, r.At < before; isOld && r.Flag&queue.Value == 0 && !shard.IsRemoved(t.Marks, at) {
+				if offset, isOld = at+1, r.At < before; isOld && !r.IsErased() && r.Flag&queue.Value == 0 && !shard.IsRemoved(t.Marks, at) {
 					old.add(1, r.At, r.At)
 				}
 				return isOld

@@ -186,7 +186,7 @@ func (p *queuePage) addTail(ctx context.Context, view *shard.QueueView) error {
 			}
 			moveTo(at + 1)
 			p.scanned += lookEntryBytes + r.Size()
-			if age := p.ageOf(r.At); !p.isTooOld(age) && p.matches(r.Message) && !shard.IsRemoved(t.Marks, at) {
+			if age := p.ageOf(r.At); !r.IsErased() && !p.isTooOld(age) && p.matches(r.Message) && !shard.IsRemoved(t.Marks, at) {
 				p.add(r.Message, &shoalpb.QueuedMessage{AgeMs: age, Qos: uint32(r.Flag.QoS()), Retain: r.Flag&queue.Retain != 0, Share: r.From.ShareName(), OnDisk: true})
 			}
 			return true

@@ -88,6 +88,8 @@ func newTailReaders(read blockReader) *tailReaders {
 type tailReader struct {
 	next uint64 // the offset after the last page
 	rest []byte // what is left of that page's block
+	// rewrites is that of the tail when rest was read.
+	rewrites uint64
 	// inFlight has the sizes of the pages that are not decided yet, oldest first.
 	inFlight []int
 	// end is the tail's end when it was last seen. owed is how many records are due because it has grown.
@@ -154,6 +156,9 @@ func (r *tailReader) nextPage(want shard.Refill, most int, read blockReader, now
 		}
 		r.next, r.rest = want.From, nil
 	}
+	if r.rewrites != want.Rewrites {
+		r.rewrites, r.rest = want.Rewrites, nil
+	}
 	if now.Before(r.notBefore) || r.next < want.From {
 		return nil
 	}
@@ -162,7 +167,7 @@ func (r *tailReader) nextPage(want shard.Refill, most int, read blockReader, now
 	}
 	end := min(want.To, want.From+uint64(want.Messages), r.next+uint64(most))
 	room := min(want.Bytes, most*refillRecordBytes)
-	page := &shoalpb.Refill{Spool: want.Spool, From: r.next}
+	page := &shoalpb.Refill{Spool: want.Spool, From: r.next, Rewrites: want.Rewrites}
 	for r.next < end && len(page.Records) < room && r.fill(want.Spool, read, now) {
 		front, rest, count := spool.Split(r.rest, int(end-r.next), room-len(page.Records))
 		if len(page.Records) > 0 && len(page.Records)+len(front) > room {

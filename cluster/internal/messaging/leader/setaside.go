@@ -76,7 +76,7 @@ func (p *setAsidePage) readTail(s *ledShard) error {
 			if r, data, err = spool.Decode(data); err != nil {
 				return err
 			}
-			if !shard.IsRemoved(t.Marks, offset) {
+			if !r.IsErased() && !shard.IsRemoved(t.Marks, offset) {
 				p.entries = append(p.entries, &shoalpb.ConnectorEntry{Seq: p.headEnd + 1 + offset - t.Cursor, Message: r.Message})
 				p.size += r.Size()
 			}

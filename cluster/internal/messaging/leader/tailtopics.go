@@ -35,7 +35,7 @@ func (l *Lead) readTailTopics(client string, offset uint64) *shoalpb.QueueTopics
 	_, data, _ := spool.Split(b.Data, int(offset-b.From), math.MaxInt)
 	seen := map[string]bool{}
 	err = spool.Scan(data, func(r *spool.Record) error {
-		if name := r.Message.Topic; !seen[name] {
+		if name := r.Message.Topic; !r.IsErased() && !seen[name] {
 			seen[name], t.Names = true, append(t.Names, strings.Clone(name))
 		}
 		return nil

@@ -157,9 +157,7 @@ func Open(parent context.Context, c Config) (*Replica, error) {
 			return nil, fmt.Errorf("open %s: %w", g.Name(), err)
 		}
 	}
-	// A leader's snapshot may replace the state file. The log is kept if it fits the new
-	// state, and emptied otherwise.
-	c.State.OnInstall(func(m storage.Marker) error { return storage.CheckStart(c.Logs, m, true) })
+	c.State.OnInstall(g.onInstall)
 	c.Logs.KeepFor(c.State) // keeps the log entries that follow a snapshot while it is sent
 	g.instanceMu.Lock()     // an install may come at once and call reopen
 	err = g.start(c.Founders)

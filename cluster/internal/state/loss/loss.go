@@ -18,7 +18,7 @@ const (
 	Refused       Reason = "refused_by_target"    // a node or shard had no room for it
 	Denied        Reason = "not_authorized"       // the access rules forbid it to the client
 	TooLarge      Reason = "packet_too_large"     // it exceeds the client's Maximum Packet Size
-	Cut           Reason = "cut"                  // an operator cut the queue
+	Cut           Reason = "cut"                  // an operator cut the queue, or erased it
 	Missing       Reason = "missing"              // an operator gave up its file
 	Overtaken     Reason = "history_overtaken"    // a history removed it before it was read
 	ClientRefused Reason = "refused_by_client"    // the client answered it with an error

@@ -73,6 +73,7 @@ func (m *machine) metaRow() []byte {
 		Moves:       m.transfersDone,
 		Losses:      m.lossHistory,
 		LastSpool:   m.spools.LastID(),
+		ErasedIndex: m.erasedIndex,
 
 		HistoryBudget:    m.histories.budget,
 		RemovedHistories: m.histories.removed,

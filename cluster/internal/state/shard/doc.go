@@ -30,6 +30,7 @@
 //	lost messages         losses.go, recent_losses.go
 //	histories             history*.go
 //	retained messages     retained*.go, replay*.go
+//	erasing               erase*.go
 //	connectors            connector*.go
 //	limits                limits.go, charges.go
 //	state file            checkpoint.go, restore.go, session_row.go

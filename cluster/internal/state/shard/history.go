@@ -247,10 +247,17 @@ func (m *machine) loadHistory(c *shoalpb.LoadHistory) {
 
 // loadHistoryRecords appends the records that continue a loaded history. They keep their offsets.
 func (m *machine) loadHistoryRecords(h *history, c *shoalpb.LoadTail) {
-	have := uint64(h.spool.Len())
-	for i := have - c.First; h.state.ResumeAt != 0 && c.First <= have && i < uint64(len(c.Records)); i++ {
-		h.spool.SkipTo(c.Offset + i)
-		m.appendToHistory(h, &spool.Record{Message: c.Records[i].Message, At: m.now.Clock, WallUs: c.Records[i].WallUs})
+	have, offset := uint64(h.spool.Len()), c.Offset
+	if h.state.ResumeAt == 0 || c.First > have {
+		return
+	}
+	for i, r := range c.Records {
+		if c.First+uint64(i) >= have {
+			h.spool.SkipTo(offset)
+			h.spool.SkipErased(uint64(r.Skipped))
+			m.appendToHistory(h, &spool.Record{Message: r.Message, At: m.now.Clock, WallUs: r.WallUs})
+		}
+		offset += uint64(r.Skipped) + 1
 	}
 }
 
@@ -307,7 +314,7 @@ func (m *machine) SeekHistory(from *shoalpb.HistoryCursor) (step HistoryStep, ok
 	}
 	if removed := min(state.RemovedEnd, end); c.Offset < removed {
 		if c.SinceUs <= state.RemovedWallUs {
-			c.Missed += min(names.Count(state, c.Offset, removed), state.Stored-uint64(h.spool.Len()))
+			c.Missed += min(names.Count(state, c.Offset, removed), state.Stored-state.Erased-uint64(h.spool.Len()))
 		}
 		c.Offset = removed
 	}

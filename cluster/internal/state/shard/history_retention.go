@@ -114,7 +114,7 @@ func (m *machine) hasManyParts(h *history) bool {
 func (m *machine) removeOldest(h *history, count *uint64) {
 	m.touch(h.session)
 	gone := h.spool.RemoveFront()
-	*count += gone.To - gone.From
+	*count += gone.Len()
 	h.pin.readBytes -= min(h.pin.readBytes, gone.Bytes)
 	h.state.RemovedEnd, h.state.RemovedWallUs = gone.To, max(h.state.RemovedWallUs, gone.MaxWallUs)
 }

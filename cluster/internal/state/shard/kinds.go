@@ -44,6 +44,7 @@ var proposalKinds = stream.NewKinds(
 	newProposalKind("room", (*shoalpb.Proposal).GetRoom, check.Room, (*machine).applyRoom),
 	newProposalKind("refill", (*shoalpb.Proposal).GetRefill, check.Refill, (*machine).applyRefill),
 	newProposalKind("cut", (*shoalpb.Proposal).GetCut, check.Known, (*machine).applyCut),
+	newProposalKind("erase", (*shoalpb.Proposal).GetErase, check.Erase, (*machine).applyErase),
 	newProposalKind("give_up", (*shoalpb.Proposal).GetGiveUp, check.Known, (*machine).applyGiveUp),
 	newProposalKind("purge", (*shoalpb.Proposal).GetPurge, check.Known, (*machine).applyPurge),
 	newProposalKind("rules_version", (*shoalpb.Proposal).GetRulesVersion, check.RulesStamp, (*machine).applyRulesVersion),

@@ -47,7 +47,7 @@ func TestWorldMakesEveryKind(t *testing.T) {
 		"shoal.v1.Proposal.disk_budget": true, "shoal.v1.Proposal.refill": true, "shoal.v1.Proposal.cut": true, "shoal.v1.Proposal.skip": true,
 		"shoal.v1.Proposal.room": true, "shoal.v1.Command.history": true, "shoal.v1.Proposal.history_budget": true, "shoal.v1.Proposal.history_page": true,
 		"shoal.v1.Proposal.history_pins": true, "shoal.v1.Proposal.rules_update": true, "shoal.v1.Command.judge_will": true,
-		"shoal.v1.Proposal.limits_update": true, "shoal.v1.Command.history_replay": true,
+		"shoal.v1.Proposal.erase": true, "shoal.v1.Proposal.limits_update": true, "shoal.v1.Command.history_replay": true,
 	}
 	note := func(m proto.Message) {
 		for kind := range m.ProtoReflect().Range {

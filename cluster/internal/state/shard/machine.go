@@ -97,6 +97,8 @@ type machine struct {
 	transfersDone uint64
 	// loadedBackup is the name of the last backup that was loaded completely.
 	loadedBackup string
+	// erasedIndex is that of the last entry that has finished an erase.
+	erasedIndex uint64
 	// nextReplay is the number of the latest replay.
 	nextReplay  uint64
 	counters    *shoalpb.ShardCounters

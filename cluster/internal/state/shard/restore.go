@@ -47,7 +47,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.nextReplay = row.NextReplay
 	m.due.Restore(row.NextDue)
 	m.presence.Restore(row.FirstStatus, row.Statuses)
-	m.loadedBackup = row.Loaded
+	m.loadedBackup, m.erasedIndex = row.Loaded, row.ErasedIndex
 	m.slots, m.now.PausedFor, m.arrivedPages, m.transfersDone = row.Slots, row.Paused, row.Arrived, row.Moves
 	m.queues.RestoreBudgets(row)
 	m.lossHistory = row.Losses

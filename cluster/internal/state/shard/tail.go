@@ -57,8 +57,8 @@ type Refill struct {
 	Spool, From, To uint64
 	// Messages and Bytes are the room in the head. A single record may be larger.
 	Messages, Bytes int
-	// End is the offset that the next new record will get.
-	End uint64
+	// End is the offset that the next new record will get. Rewrites belongs into the shoalpb.Refill.
+	End, Rewrites uint64
 }
 
 // Refills visits the tails that want a refill now.

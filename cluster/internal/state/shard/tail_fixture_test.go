@@ -72,7 +72,7 @@ func (r memRows) refills(t failer, m *Machine) (list []*shoalpb.Proposal) {
 	t.Helper()
 	for want := range m.Refills {
 		records, _, _ := spool.Split(r.records(t, m, want.Spool, want.From, min(want.To, want.From+uint64(want.Messages))), want.Messages, want.Bytes)
-		list = append(list, &shoalpb.Proposal{Refill: &shoalpb.Refill{Spool: want.Spool, From: want.From, Records: records}})
+		list = append(list, &shoalpb.Proposal{Refill: &shoalpb.Refill{Spool: want.Spool, From: want.From, Records: records, Rewrites: want.Rewrites}})
 	}
 	return list
 }

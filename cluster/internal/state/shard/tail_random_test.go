@@ -272,7 +272,7 @@ func checkTails(t *rapid.T, m *Machine, rows memRows) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			want.Used, want.Records, size = want.Used+uint64(len(data)), want.Records+1, size+r.Size()
+			want.Used, want.Records, size = want.Used+uint64(len(data)), want.Records+boolToInt(!r.IsErased()), size+r.Size()
 		}
 		if err := m.queues.Check(m.handle(s)); err != nil || s.queue.Bytes() != size {
 			t.Fatalf("the queue of %s has %d bytes, and counts %d (%v)", client, size, s.queue.Bytes(), err)

@@ -42,8 +42,13 @@ type Entry struct {
 	Data           []byte
 }
 
-// Entries visits the records of b from an offset on, without decoding their messages. It ends at a malformed one.
+// Entries visits the messages of b from an offset on, without decoding them. It ends at a malformed record.
 func (b Block) Entries(from uint64, yield func(Entry) bool) {
+	b.records(from, func(e Entry) bool { return e.Topic == "" || yield(e) })
+}
+
+// records is Entries with the tombstones.
+func (b Block) records(from uint64, yield func(Entry) bool) {
 	_, data, skipped := Split(b.Data, int(from-min(from, b.From)), len(b.Data))
 	var d Decoder
 	for offset := b.From + uint64(skipped); len(data) > 0; offset++ {
@@ -84,7 +89,7 @@ func keyOf(name string) string { return name[:min(len(name), keyBytes)] }
 func sortByTopic(p *Part, blocks []Block) []Block {
 	entries := make([]Entry, 0, p.To-p.From)
 	for _, b := range blocks {
-		b.Entries(b.From, func(e Entry) bool {
+		b.records(b.From, func(e Entry) bool {
 			entries = append(entries, e)
 			return true
 		})
@@ -141,7 +146,7 @@ func TopicsOf(filters []string) (t Topics) {
 }
 
 func (t Topics) has(name string) bool {
-	return name == t.Prefix || !t.Exact && strings.HasPrefix(name, t.Prefix)
+	return name != "" && (name == t.Prefix || !t.Exact && strings.HasPrefix(name, t.Prefix))
 }
 
 // isBefore reports whether all of t comes before the topics that begin with key.
@@ -150,7 +155,7 @@ func (t Topics) isBefore(key string) bool {
 	return key > own && (t.Exact || !strings.HasPrefix(key, own))
 }
 
-// ReadByTopic returns the records of some topics from the file of p, ascending by offset. read returns the blocks
+// ReadByTopic returns the messages of some topics from the file of p, ascending by offset. read returns the blocks
 // that overlap from <= n < to. bytes is the size of those that were needed.
 func ReadByTopic(p *Part, t Topics, read func(from, to uint64) ([]Block, error)) (entries []Entry, bytes int, err error) {
 	pages, err := read(p.From, p.From+1)

@@ -2,6 +2,7 @@ package spool
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -70,7 +71,7 @@ func TestReadByTopicFindsAllMatches(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		messages := make([]*shoalpb.Message, []int{1, 2, 40, 1500}[seed%4])
 		for i := range messages {
-			messages[i] = &shoalpb.Message{Topic: strings.Join(randomLevels(r), "/"), Payload: make([]byte, r.IntN(300))}
+			messages[i] = &shoalpb.Message{Topic: cmp.Or(strings.Join(randomLevels(r), "/"), "/"), Payload: make([]byte, r.IntN(300))}
 		}
 		if seed%3 == 0 { // one record takes most of the part
 			messages[r.IntN(len(messages))].Payload = make([]byte, 1<<20)

@@ -17,7 +17,7 @@ func (s *Spool) Outline() Outline {
 	records, bytes := s.records, s.bytes
 	add := func(p *Part) {
 		o.parts = append(o.parts, outlined{p, records, bytes})
-		records, bytes = records-(p.To-p.From), bytes-p.Bytes
+		records, bytes = records-p.Len(), bytes-p.Bytes
 	}
 	for _, p := range s.sealed {
 		add(&p.Part)
@@ -30,9 +30,8 @@ func (s *Spool) Outline() Outline {
 
 // Rest describes the records from an offset on.
 type Rest struct {
-	Records uint64
-	// Bytes and At, the Record.At of the first, assume that the records of its part are alike and evenly spaced.
-	Bytes, At uint64
+	// These assume that the records of the first one's part are alike and evenly spaced. At is its Record.At.
+	Records, Bytes, At uint64
 	// WholeBytes includes all of that part.
 	WholeBytes uint64
 }
@@ -45,7 +44,7 @@ func (o Outline) Rest(offset uint64) Rest {
 	}
 	p := o.parts[i]
 	passed, all := offset-min(offset, p.From), p.To-p.From
-	return Rest{p.records - passed, p.bytes - p.Bytes*passed/all, p.MinAt + (p.MaxAt-p.MinAt)*passed/all, p.bytes}
+	return Rest{p.records - p.Len()*passed/all, p.bytes - p.Bytes*passed/all, p.MinAt + (p.MaxAt-p.MinAt)*passed/all, p.bytes}
 }
 
 // Until returns the offset from which on all records have a Record.WallUs of at least wallUs. It is the end of a part.

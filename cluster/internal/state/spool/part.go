@@ -19,8 +19,24 @@ type Part struct {
 	Bytes, Size uint64
 	// The lowest and highest Record.At and Record.WallUs, and the highest Record.Until.
 	MinAt, MaxAt, MinWallUs, MaxWallUs, Until uint64
+	// Erased counts the tombstones. They have a length, but no size and no time.
+	Erased uint64
 	// Sum is the CRC-32C of the encoded records of a sealed part.
 	Sum uint32
+}
+
+// Len returns the number of messages.
+func (p *Part) Len() uint64 { return p.To - p.From - p.Erased }
+
+// partOf describes one record, whose encoding has a length.
+func partOf(offset uint64, r *Record, length int) Part {
+	if r.IsErased() {
+		return Part{From: offset, To: offset + 1, Bytes: uint64(length), Erased: 1}
+	}
+	return Part{
+		From: offset, To: offset + 1, Bytes: uint64(length), Size: uint64(r.Size()),
+		MinAt: r.At, MaxAt: r.At, MinWallUs: r.WallUs, MaxWallUs: r.WallUs, Until: r.Until(),
+	}
 }
 
 // extend adds the records that follow those of p, which may be the zero Part.
@@ -29,17 +45,20 @@ func (p *Part) extend(next *Part) {
 		*p = *next
 		return
 	}
-	p.To, p.Bytes, p.Size = next.To, p.Bytes+next.Bytes, p.Size+next.Size
-	p.MinAt, p.MaxAt = min(p.MinAt, next.MinAt), max(p.MaxAt, next.MaxAt)
-	p.MinWallUs, p.MaxWallUs = min(p.MinWallUs, next.MinWallUs), max(p.MaxWallUs, next.MaxWallUs)
-	p.Until = max(p.Until, next.Until)
+	if p.Len() == 0 {
+		p.MinAt, p.MinWallUs = next.MinAt, next.MinWallUs
+	} else if next.Len() > 0 {
+		p.MinAt, p.MinWallUs = min(p.MinAt, next.MinAt), min(p.MinWallUs, next.MinWallUs)
+	}
+	p.MaxAt, p.MaxWallUs, p.Until = max(p.MaxAt, next.MaxAt), max(p.MaxWallUs, next.MaxWallUs), max(p.Until, next.Until)
+	p.To, p.Bytes, p.Size, p.Erased = next.To, p.Bytes+next.Bytes, p.Size+next.Size, p.Erased+next.Erased
 }
 
 // View is a spool at one moment. It stays valid when the spool changes.
 type View struct {
 	// The spool has offsets from Cursor on, and below End.
 	ID, Cursor, End uint64
-	// Records counts its records, and Bytes is their encoded length.
+	// Records counts its messages, and Bytes is the encoded length of its records.
 	Records, Bytes uint64
 	// Parts are the sealed parts, ascending, and Open the blocks behind them. The first of all may begin before
 	// Cursor. A part that was removed leaves a gap.

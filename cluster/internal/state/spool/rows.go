@@ -21,7 +21,9 @@ func (s *Spool) Key() (bucket, name string, number uint64) { return bucketSpools
 
 // Row implements statefile.Object.
 func (s *Spool) Row(statefile.Encoder) []byte {
-	return statefile.Encode(&shoalpb.SpoolRow{Cursor: s.cursor, End: s.end, TakenBytes: s.takenBytes, TakenSize: s.takenSize, ByTopic: s.byTopic})
+	return statefile.Encode(&shoalpb.SpoolRow{
+		Cursor: s.cursor, End: s.end, TakenBytes: s.takenBytes, TakenSize: s.takenSize, TakenErased: s.takenErased, ByTopic: s.byTopic, Rewrites: s.rewrites,
+	})
 }
 
 func (p *sealedPart) Key() (bucket, name string, number uint64) {
@@ -38,7 +40,7 @@ func (b *openBlock) Row(statefile.Encoder) []byte  { return b.encode(b.spool, b.
 func (p *Part) encode(spool uint64, records []byte) []byte {
 	return statefile.Encode(&shoalpb.PartRow{
 		Spool: spool, From: p.From, To: p.To, Bytes: p.Bytes, Size: p.Size, MinAtMs: p.MinAt, MaxAtMs: p.MaxAt,
-		MinWallUs: p.MinWallUs, MaxWallUs: p.MaxWallUs, UntilMs: p.Until, Sum: p.Sum, Records: records,
+		MinWallUs: p.MinWallUs, MaxWallUs: p.MaxWallUs, UntilMs: p.Until, Sum: p.Sum, Records: records, Erased: p.Erased,
 	})
 }
 
@@ -101,7 +103,10 @@ func (set *Set) restoreSpool(k, v []byte) error {
 	if !ok {
 		return fmt.Errorf("invalid key %x: %w", k, statefile.ErrCorrupt)
 	}
-	set.byID[id] = &Spool{set: set, id: id, cursor: row.Cursor, end: row.End, takenBytes: row.TakenBytes, takenSize: row.TakenSize, byTopic: row.ByTopic}
+	set.byID[id] = &Spool{
+		set: set, id: id, cursor: row.Cursor, end: row.End, takenBytes: row.TakenBytes, takenSize: row.TakenSize, takenErased: row.TakenErased,
+		byTopic: row.ByTopic, rewrites: row.Rewrites,
+	}
 	return nil
 }
 
@@ -113,9 +118,9 @@ func (set *Set) restorePart(v []byte, open bool, ends map[*Spool]uint64) error {
 	}
 	s, p := set.byID[row.Spool], Part{
 		From: row.From, To: row.To, Bytes: row.Bytes, Size: row.Size, MinAt: row.MinAtMs, MaxAt: row.MaxAtMs,
-		MinWallUs: row.MinWallUs, MaxWallUs: row.MaxWallUs, Until: row.UntilMs, Sum: row.Sum,
+		MinWallUs: row.MinWallUs, MaxWallUs: row.MaxWallUs, Until: row.UntilMs, Sum: row.Sum, Erased: row.Erased,
 	}
-	if s == nil || p.From < ends[s] || p.To <= p.From || p.To > s.end || open && !p.describes(row.Records) {
+	if s == nil || p.From < ends[s] || p.To <= p.From || p.Erased >= p.To-p.From || p.To > s.end || open && !p.describes(row.Records) {
 		return fmt.Errorf("records %d to %d do not fit spool %d: %w", p.From, p.To, row.Spool, statefile.ErrCorrupt)
 	}
 	ends[s] = p.To
@@ -133,24 +138,20 @@ func (set *Set) restorePart(v []byte, open bool, ends map[*Spool]uint64) error {
 
 // describes reports whether p has the number and the sizes of the records in data.
 func (p *Part) describes(data []byte) bool {
-	var records, size uint64
-	err := Scan(data, func(r *Record) error {
-		records, size = records+1, size+uint64(r.Size())
-		return nil
-	})
-	return err == nil && records == p.To-p.From && size == p.Size && uint64(len(data)) == p.Bytes
+	is, err := describe(p.From, data)
+	return err == nil && is.To == p.To && is.Size == p.Size && is.Bytes == p.Bytes && is.Erased == p.Erased
 }
 
 // restoreCursor takes the records before the cursor out of the sums. It reports whether the cursor is valid.
 func (s *Spool) restoreCursor() bool {
 	p := s.front()
 	if p == nil {
-		return s.cursor == s.end && s.takenBytes == 0 && s.takenSize == 0
+		return s.cursor == s.end && s.takenBytes == 0 && s.takenSize == 0 && s.takenErased == 0
 	}
-	if s.cursor < p.From || s.cursor >= p.To || s.takenBytes > p.Bytes || s.takenSize > p.Size {
+	if s.cursor < p.From || s.cursor >= p.To || s.takenBytes > p.Bytes || s.takenSize > p.Size || s.takenErased > min(p.Erased, s.cursor-p.From) {
 		return false
 	}
-	s.records, s.bytes, s.size = s.records-(s.cursor-p.From), s.bytes-s.takenBytes, s.size-s.takenSize
+	s.records, s.bytes, s.size = s.records-(s.cursor-p.From-s.takenErased), s.bytes-s.takenBytes, s.size-s.takenSize
 	left := s.Front()
-	return len(s.sealed) > 0 || left.describes(s.open[0].data[s.takenBytes:])
+	return left.Erased < left.To-left.From && (len(s.sealed) > 0 || left.describes(s.open[0].data[s.takenBytes:]))
 }

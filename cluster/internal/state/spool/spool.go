@@ -24,12 +24,13 @@ type Spool struct {
 	cursor, end uint64
 	// byTopic: its files are sorted by topic (bytopic.go). Such a spool loses only whole parts.
 	byTopic bool
-	// takenBytes and takenSize are those of the records before the cursor in its sealed part or open block.
-	takenBytes, takenSize uint64
-	sealed                []*sealedPart
-	open                  []*openBlock
+	// These describe the records before the cursor in its sealed part or open block, which always has another message.
+	takenBytes, takenSize, takenErased uint64
+	sealed                             []*sealedPart
+	open                               []*openBlock
+	rewrites                           uint64
 
-	// records, bytes and size are the sums from the cursor on. openBytes is the length of the open blocks.
+	// records, bytes and size are the sums from the cursor on. records leaves out tombstones. openBytes is the length of the open blocks.
 	records, bytes, size, openBytes uint64
 	statefile.Tracked
 }
@@ -63,7 +64,7 @@ func (s *Spool) ID() uint64 { return s.id }
 func (s *Spool) Cursor() uint64 { return s.cursor }
 func (s *Spool) End() uint64    { return s.end }
 
-// Len returns the number of records, Bytes their encoded length, and Size the sum of their Record.Size.
+// Len returns the number of messages, Bytes the encoded length of the records, and Size the sum of their Record.Size.
 func (s *Spool) Len() int      { return int(s.records) }
 func (s *Spool) Bytes() uint64 { return s.bytes }
 func (s *Spool) Size() int     { return int(s.size) }
@@ -72,11 +73,11 @@ func (s *Spool) Size() int     { return int(s.size) }
 func (s *Spool) Parts() int        { return len(s.sealed) }
 func (s *Spool) OpenBytes() uint64 { return s.openBytes }
 
-// Front describes the sealed part or open block with the cursor. Its From, Bytes and Size leave out the records before
+// Front describes the sealed part or open block with the cursor. Its From, Bytes, Size and Erased leave out the records before
 // the cursor. s must not be empty.
 func (s *Spool) Front() Part {
 	p := *s.front()
-	p.From, p.Bytes, p.Size = s.cursor, p.Bytes-s.takenBytes, p.Size-s.takenSize
+	p.From, p.Bytes, p.Size, p.Erased = s.cursor, p.Bytes-s.takenBytes, p.Size-s.takenSize, p.Erased-s.takenErased
 	return p
 }
 
@@ -133,20 +134,21 @@ func (s *Spool) Append(r *Record, blockBytes uint64) {
 	} else {
 		b.data = r.AppendTo(b.data)
 	}
-	one := Part{
-		From: s.end, To: s.end + 1, Bytes: uint64(len(b.data)) - b.Bytes, Size: uint64(r.Size()),
-		MinAt: r.At, MaxAt: r.At, MinWallUs: r.WallUs, MaxWallUs: r.WallUs, Until: r.Until(),
-	}
-	b.extend(&one)
-	s.end++
-	s.count(&one)
-	s.openBytes += one.Bytes
-	s.set.openBytes += one.Bytes
-	s.set.dirtyBytes += one.Bytes
+	s.grow(b, partOf(s.end, r, len(b.data)-int(b.Bytes)))
+}
+
+// grow counts the records that were added to the data of the last open block.
+func (s *Spool) grow(b *openBlock, added Part) {
+	b.extend(&added)
+	s.end = added.To
+	s.count(&added)
+	s.openBytes += added.Bytes
+	s.set.openBytes += added.Bytes
+	s.set.dirtyBytes += added.Bytes
 }
 
 func (s *Spool) count(p *Part) {
-	s.records, s.bytes, s.size = s.records+p.To-p.From, s.bytes+p.Bytes, s.size+p.Size
+	s.records, s.bytes, s.size = s.records+p.Len(), s.bytes+p.Bytes, s.size+p.Size
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -205,21 +207,18 @@ func (s *Spool) TakeOpen() Record {
 // Take removes the oldest record, with which data must begin, and returns it with the rest of data. It changes nothing
 // and returns false if that contradicts the manifest.
 func (s *Spool) Take(data []byte) (r Record, rest []byte, ok bool) {
-	p := s.front()
 	r, rest, err := s.set.decoder.Decode(data)
-	if err != nil || p == nil {
+	if err != nil || s.front() == nil {
 		return Record{}, nil, false
 	}
-	length, size := uint64(len(data)-len(rest)), uint64(r.Size())
-	switch {
-	case s.takenBytes+length > p.Bytes || s.takenSize+size > p.Size:
+	switch one, left := partOf(s.cursor, &r, len(data)-len(rest)), s.Front(); {
+	case one.Bytes > left.Bytes || one.Size > left.Size || one.Erased > left.Erased:
 		return Record{}, nil, false
-	case s.cursor+1 == p.To:
+	case one.Len() == left.Len():
 		s.RemoveFront()
 	default:
-		s.set.file.Touch(s)
-		s.cursor, s.takenBytes, s.takenSize = s.cursor+1, s.takenBytes+length, s.takenSize+size
-		s.records, s.bytes, s.size = s.records-1, s.bytes-length, s.size-size
+		s.uncount(&one)
+		s.cursor, s.takenBytes, s.takenSize, s.takenErased = one.To, s.takenBytes+one.Bytes, s.takenSize+one.Size, s.takenErased+one.Erased
 	}
 	return r, rest, true
 }
@@ -235,7 +234,7 @@ func (s *Spool) RemoveFront() Part {
 		s.forgetBlock(s.open[0])
 		s.open[0], s.open = nil, s.open[1:]
 	}
-	s.cursor, s.takenBytes, s.takenSize = s.end, 0, 0
+	s.cursor, s.takenBytes, s.takenSize, s.takenErased = s.end, 0, 0, 0
 	if p := s.front(); p != nil {
 		s.cursor = p.From
 	}
@@ -260,5 +259,5 @@ func (s *Spool) Remove(offset uint64) (gone Part, ok bool) {
 
 func (s *Spool) uncount(p *Part) {
 	s.set.file.Touch(s)
-	s.records, s.bytes, s.size = s.records-(p.To-p.From), s.bytes-p.Bytes, s.size-p.Size
+	s.records, s.bytes, s.size = s.records-p.Len(), s.bytes-p.Bytes, s.size-p.Size
 }

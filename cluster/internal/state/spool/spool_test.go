@@ -21,9 +21,10 @@ import (
 
 var samples = []Record{
 	{Message: &shoalpb.Message{Topic: "t", Payload: []byte("p"), Qos: 1}, At: 2, WallUs: 300, Flag: 1, From: &queue.Origin{IDs: []uint32{7}, Share: "s"}},
-	{Message: &shoalpb.Message{}},
+	{Message: &shoalpb.Message{Topic: "x"}},
 	{Message: &shoalpb.Message{Topic: "a/b", Properties: []byte{1, 1}, ExpiryMs: new(uint64), Publisher: "c", ReceivedUs: 5}, At: math.MaxUint64, Flag: queue.Value | 2},
-	{Message: &shoalpb.Message{Payload: make([]byte, 200)}, From: &queue.Origin{IDs: []uint32{7, math.MaxUint32}}},
+	{Message: &shoalpb.Message{Topic: "t", Payload: make([]byte, 200)}, From: &queue.Origin{IDs: []uint32{7, math.MaxUint32}}},
+	{Message: &shoalpb.Message{}},
 }
 
 func equal(a, b Record) bool {
@@ -116,7 +117,7 @@ func TestIdleSpoolsGiveUpTheirMemory(t *testing.T) {
 }
 
 func TestSpoolsShareALargeRecord(t *testing.T) {
-	set, message := newSet(), &shoalpb.Message{Payload: make([]byte, largePayload)}
+	set, message := newSet(), &shoalpb.Message{Topic: "t", Payload: make([]byte, largePayload)}
 	var spools []*Spool
 	for _, id := range []uint32{1, 1, 2} {
 		s := set.Create(0)

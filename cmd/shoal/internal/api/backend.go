@@ -23,6 +23,7 @@ type Backend struct {
 	Sessions    Sessions
 	Queues      Queues
 	Messages    Messages
+	Eraser      Eraser
 	Topics      Topics
 	Histories   Histories
 	Readings    Readings

@@ -153,6 +153,10 @@ func (willingConnectors) Discard(context.Context, connector.Selection) (h connec
 
 type emptyQueues struct{}
 
+func (emptyQueues) Erase(context.Context, report.EraseQuery) (report.Erased, error) {
+	return report.Erased{}, nil
+}
+
 func (emptyQueues) Queue(context.Context, string, *shoalpb.QueueRequest) (*shoalpb.QueueReply, error) {
 	return &shoalpb.QueueReply{}, nil
 }
@@ -172,7 +176,7 @@ func attachWillingBackend(t *testing.T, s *Server) {
 	s.backend.Topics = noTopics{}
 	s.backend.Devices = noDevices{}
 	s.backend.Tenants = willingTenants{}
-	s.backend.Queues = emptyQueues{}
+	s.backend.Queues, s.backend.Eraser = emptyQueues{}, emptyQueues{}
 	s.backend.Readings = noReadings{}
 	s.backend.LastBackup = OpenLastBackup(t.TempDir(), slog.New(slog.DiscardHandler))
 	s.backend.Histories = willingHistories{}
@@ -199,6 +203,8 @@ func validRequest(e *endpoint) (path, body string) {
 		body = `{}`
 	case e.path == "/api/v1/sessions/limit":
 		body = `{"client": "a", "max_queued_messages": 1}`
+	case e.path == "/api/v1/erase":
+		body = `{"filter": "a"}`
 	case e.path == "/api/v1/queue/cut":
 		body = `{"client": "a", "older_than": "1h"}`
 	case e.path == "/api/v1/bans" && e.body != nil, strings.HasPrefix(e.path, "/api/v1/queue/skip"):

@@ -84,6 +84,15 @@ func (b *births) at(ctx context.Context, c *shoalpb.HistoryCursor, t sparkplug.T
 	return own.Birth.Birth, nil
 }
 
+// ForgetBirths makes later queries read the births of Sparkplug B again, because some may be erased.
+func (s *Service) ForgetBirths() {
+	b := s.births
+	b.turn <- struct{}{}
+	defer func() { <-b.turn }()
+	clear(b.groups)
+	b.bytes = 0
+}
+
 func (b *births) use(key groupKey) *group {
 	if b.usedAt = time.Now(); b.groups == nil {
 		b.groups = map[groupKey]*group{}

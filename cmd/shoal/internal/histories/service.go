@@ -93,6 +93,8 @@ type Status struct {
 	RemovedForSize uint64 `json:"removed_for_size"`
 	// RemovedForDisk: messages that went early, because the disks had no room.
 	RemovedForDisk uint64 `json:"removed_for_disk"`
+	// Erased: messages that an operator has erased.
+	Erased uint64 `json:"erased,omitempty"`
 	// DiskFullAt is when that happened last.
 	DiskFullAt time.Time `json:"disk_full_at,omitzero"`
 	// Missing: messages that no replica can read.
@@ -118,7 +120,7 @@ func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 		Definition: definition.Of(d), Declared: s.declared.has(d.Name), ManagedBy: d.ManagedBy,
 		Shard: shoalpb.GroupName(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
-		RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
+		Erased: state.Erased, RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
 	}
 	if i.Messages > 0 {
 		x.Oldest, x.Newest = timeOf(i.FirstWallUs), timeOf(state.LastWallUs)

@@ -202,6 +202,7 @@ func (s *Server) open() (err error) {
 		Sessions:     apiSessions{s.node},
 		Queues:       s.node.Inventory,
 		Messages:     apiMessages{s.node, b.Events, b.ExpiryLimits, b.AllowControlCharacters},
+		Eraser:       s.node.Eraser,
 		Topics:       s.topics,
 		Histories:    s.histories,
 		Readings:     readings.New(peerquery.HistoryLeaders{Node: s.peers}),

@@ -39,7 +39,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		NodeID: c.NodeID, DataDir: c.DataDir,
 		GossipAddr: c.GossipAddr, RPCAddr: c.RPCAddr, AdvertiseHost: c.AdvertiseHost, MovedFrom: c.MovedFrom,
 		HTTPAddr: s.HTTPAddr(), MQTTAddr: cmp.Or(c.AdvertiseMQTT, s.MQTTAddr()),
-		Listeners: s.listeners.describe(s.publicAddr), Answer: s.answer,
+		Listeners: s.listeners.describe(s.publicAddr), Answer: s.answer, Forget: s.forgetErased,
 		Host: c.Host, Zone: c.Zone, FencingSocket: c.FencingSocket, FencingAgents: s.fencingAgents(),
 		Join: c.Join, BootstrapExpect: c.BootstrapExpect, Shards: c.Shards, Replicas: c.Replicas, RepairAfter: c.RepairAfter,
 		AwaitRestore:   c.AwaitRestore,

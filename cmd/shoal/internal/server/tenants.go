@@ -11,7 +11,7 @@ import (
 
 // tenantService returns what manages the tenants.
 func (s *Server) tenantService() *tenants.Service {
-	return &tenants.Service{Cluster: s.node, Users: s.users, Usage: s.usage, ForgetClients: s.forgetClients}
+	return &tenants.Service{Cluster: s.node, Users: s.users, Usage: s.usage, Eraser: s.node.Eraser, ForgetClients: s.forgetClients}
 }
 
 // forgetClients is tenants.Service.ForgetClients.

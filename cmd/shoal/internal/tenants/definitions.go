@@ -172,7 +172,7 @@ func (k Definitions) prune(ctx context.Context, d *plan.Draft, all *directory.Us
 		return err
 	}
 	if !contents.IsEmpty() {
-		c.DeletesMessages, c.Messages = true, contents.QueuedMessages+contents.RetainedMessages
+		c.DeletesMessages, c.Messages = true, contents.QueuedMessages+contents.RetainedMessages+contents.HistoryMessages
 		d.Note(c.Kind, c.Name, fmt.Sprintf("its removal deletes %v", contents))
 	}
 	const liftsLock = "an operator has disabled it, and after its removal an apply could add it again without that lock"
@@ -186,7 +186,7 @@ func (k Definitions) prune(ctx context.Context, d *plan.Draft, all *directory.Us
 	d.Step(plan.DeleteTenants, func(ctx context.Context) error {
 		err := k.markRemoving(ctx, t, func(now *shoalpb.StoredTenant) error { return plan.CheckUnchanged(c, thing(now)) })
 		for r := (types.TenantRemoved{}); err == nil && !r.Done; {
-			r, err = k.deleteSome(ctx, t)
+			r, err = k.deleteSome(ctx, t, r.Next)
 		}
 		return err
 	}, c)

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/directory"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/users"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -41,14 +42,36 @@ func (s *Service) Remove(ctx context.Context, r types.TenantRemoval) (types.Tena
 	if err := s.markRemoving(ctx, t, nil); err != nil {
 		return types.TenantRemoved{}, err
 	}
-	return s.deleteSome(ctx, t)
+	return s.deleteSome(ctx, t, r.Cursor)
 }
 
-// contents is count with the users.
+// contents is count with the users, and with what others have stored of the tenant's topics.
 func (s *Service) contents(ctx context.Context, all *directory.Users, t *shoalpb.StoredTenant) (types.TenantContents, error) {
 	c, err := s.count(ctx, namespaceOf(t))
 	c.Users = users.CountOfTenant(all, t.Name)
+	var stored types.TenantContents
+	end := time.Now().Add(countTime)
+	for q, more := (report.EraseQuery{Erasure: erasureOf(t), DryRun: true}), true; more && err == nil && !c.AtLeast; more = q.Cursor != "" {
+		var found report.Erased
+		found, err = s.Eraser.Erase(ctx, q)
+		stored.Add(contentsOf(found))
+		c.HistoryMessages, c.QueuedMessages = stored.HistoryMessages, max(c.QueuedMessages, stored.QueuedMessages) // which has its own queues too
+		q.Cursor, c.AtLeast = found.Next, found.Next != "" && !c.IsEmpty() && time.Now().After(end)
+	}
 	return c, err
+}
+
+// erasureOf selects what was published to a tenant's topics. What is older than the tenant belongs to the operator.
+func erasureOf(t *shoalpb.StoredTenant) *shoalpb.Erasure {
+	return &shoalpb.Erasure{Filters: namespaceOf(t).Filters(), SinceUs: uint64(t.CreatedUs), Tenant: t.Name, Mountpoint: t.Mountpoint}
+}
+
+func contentsOf(e report.Erased) types.TenantContents {
+	c := types.TenantContents{QueuedMessages: e.Found.GetQueued() + e.Found.GetDeadLetters()}
+	for _, h := range e.Found.GetHistories() {
+		c.HistoryMessages += h.Messages
+	}
+	return c
 }
 
 // errGone means that another request has completed the removal. The name may belong to a new tenant by now.
@@ -79,13 +102,13 @@ func (s *Service) markRemoving(ctx context.Context, t *shoalpb.StoredTenant, che
 }
 
 // deleteSome deletes for deleteTime what a marked tenant has, and its record if nothing is left.
-func (s *Service) deleteSome(ctx context.Context, t *shoalpb.StoredTenant) (types.TenantRemoved, error) {
-	d := deletion{Service: s, tenant: t, end: time.Now().Add(deleteTime)}
+func (s *Service) deleteSome(ctx context.Context, t *shoalpb.StoredTenant, cursor string) (types.TenantRemoved, error) {
+	d := deletion{Service: s, tenant: t, cursor: cursor, end: time.Now().Add(deleteTime)}
 	switch err := d.run(ctx); {
 	case err == nil, errors.Is(err, errGone):
 		return types.TenantRemoved{Contents: d.deleted, Done: true}, nil
 	case errors.Is(err, errTimeUp):
-		return types.TenantRemoved{Contents: d.deleted}, nil
+		return types.TenantRemoved{Contents: d.deleted, Next: d.cursor}, nil
 	default:
 		return types.TenantRemoved{Contents: d.deleted}, fmt.Errorf("tenant %q is locked out, but not yet removed; repeat the removal: %w", t.Name, err)
 	}
@@ -97,7 +120,8 @@ type deletion struct {
 	tenant  *shoalpb.StoredTenant
 	end     time.Time
 	deleted types.TenantContents
-	pages   int // that had something
+	pages   int    // that had something
+	cursor  string // of the erase
 }
 
 func (d *deletion) run(ctx context.Context) error {
@@ -121,6 +145,9 @@ func (d *deletion) run(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := d.erase(ctx); err != nil {
+		return err
+	}
 	if err := d.checkStillPresent(ctx); err != nil {
 		return err
 	}
@@ -130,6 +157,26 @@ func (d *deletion) run(ctx context.Context) error {
 	return d.Cluster.ChangeUsers(ctx, func(all *directory.Users) ([]*shoalpb.UserChange, error) {
 		return []*shoalpb.UserChange{{Tenant: &shoalpb.StoredTenant{Name: d.tenant.Name}}}, checkPresent(all, d.tenant)
 	})
+}
+
+// erase erases the tenant's messages from histories and from the queues of others. Nodes wipe their files afterwards.
+func (d *deletion) erase(ctx context.Context) error {
+	for {
+		if err := d.checkStillPresent(ctx); err != nil {
+			return err
+		}
+		done, err := d.Eraser.Erase(ctx, report.EraseQuery{Erasure: erasureOf(d.tenant), Cursor: d.cursor})
+		if err != nil {
+			return err
+		}
+		err = d.notePage(contentsOf(done))
+		if d.cursor = done.Next; d.cursor == "" {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 func (d *deletion) checkStillPresent(ctx context.Context) error {

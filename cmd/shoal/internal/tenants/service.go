@@ -34,6 +34,7 @@ type Service struct {
 	Cluster Cluster
 	Users   *users.Service
 	Usage   *usage.Meter
+	Eraser  *report.Eraser
 	// ForgetClients deletes the device records and the bans of the Client Identifiers that begin with a prefix.
 	ForgetClients func(ctx context.Context, prefix string) error
 }

@@ -46,6 +46,16 @@ func (t *Tap) useLocked() *watch {
 	return t.watch
 }
 
+// Forget forgets all messages, because some were erased. The counts begin again.
+func (t *Tap) Forget() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.watch != nil {
+		t.watch = newWatch(t.bytes)
+		t.events.SetObserver(t.watch.observe)
+	}
+}
+
 func (t *Tap) stopIfIdle() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -67,6 +67,7 @@ func (d *described) askConnectors(nodes ...*node) {
 	d.ask(200, "POST", "/api/v1/connector/pause", `{"name": "picky"}`, nil)
 	d.ask(200, "POST", "/api/v1/connector/retry", `{"name": "picky", "id": 1}`, nil)
 	d.ask(200, "GET", "/api/v1/queue?connector=picky", "", nil)
+	d.ask(200, "POST", "/api/v1/erase", `{"filter": "#", "dry_run": true}`, nil)
 	d.ask(200, "POST", "/api/v1/queue/cut", `{"connector": "picky", "older_than": "0s", "dry_run": true}`, nil)
 	d.ask(200, "POST", "/api/v1/sessions/limit", `{"all": true, "max_queued_messages": 5}`, nil)
 	d.ask(200, "POST", "/api/v1/queue/skip", `{"connector": "picky"}`, nil)

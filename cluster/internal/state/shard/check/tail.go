@@ -34,7 +34,24 @@ func HistoryPins(c *shoalpb.HistoryPins) error {
 
 // Refill returns an error if a shoalpb.Refill is invalid.
 func Refill(r *shoalpb.Refill) error {
-	return errors.Join(Known(r), spool.Scan(r.Records, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) }))
+	return errors.Join(Known(r), checkRecords(r.Records))
+}
+
+// Erase returns an error if a shoalpb.Erase is invalid.
+func Erase(c *shoalpb.Erase) error {
+	if err := stream.CheckKnown(c); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnknownField, err)
+	}
+	for _, q := range c.Queues {
+		if len(q.Seqs) != len(q.Bodies) {
+			return fmt.Errorf("%d entries with %d bodies: %w", len(q.Seqs), len(q.Bodies), ErrValue)
+		}
+	}
+	return checkRecords(c.Part.GetRecords())
+}
+
+func checkRecords(data []byte) error {
+	return spool.Scan(data, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) })
 }
 
 func checkRecord(flag uint32, m *shoalpb.Message) error {

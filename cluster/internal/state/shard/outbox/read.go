@@ -1,6 +1,10 @@
 package outbox
 
-import shoalpb "github.com/shoalmq/shoal/proto"
+import (
+	"slices"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // This file has the methods by which a leader reads entries to send, and finds out which are
 // unanswered.
@@ -104,4 +108,13 @@ func (s *Set) Entries(yield func(Entry) bool) {
 			}
 		}
 	}
+}
+
+// Await returns a function that reports whether all present entries have left their outboxes.
+func (s *Set) Await() (isDone func() bool) {
+	ends := map[*Outbox]uint64{}
+	for _, o := range s.list {
+		ends[o] = o.next()
+	}
+	return func() bool { return !slices.ContainsFunc(s.list, func(o *Outbox) bool { return o.base < ends[o] }) }
 }

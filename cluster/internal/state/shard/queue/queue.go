@@ -14,6 +14,7 @@ package queue
 import (
 	"math"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 )
 
@@ -346,10 +347,20 @@ func (q *Queue) Release(p *Pool, seq uint64) { q.touch(p, seq).Flag |= Released 
 // GiveUp is Release for an entry whose PUBREC is not awaited any more.
 func (q *Queue) GiveUp(p *Pool, seq uint64) { q.touch(p, seq).Flag |= Released | GivenUp }
 
-// ForgetReleases undoes Release for all entries, so that their messages are sent again.
+// ReplaceBody gives the sent entry seq another message. The caller has added the reference to b.
+func (q *Queue) ReplaceBody(p *Pool, seq uint64, b *body.Body) {
+	r, e := q.touch(p, seq), q.entries
+	before := r.size()
+	p.bodies.Drop(r.Body)
+	r.Body, r.Late = b, 0
+	e.bytes += r.size() - before
+	e.sentBytes += r.size() - before
+}
+
+// ForgetReleases undoes Release for all entries whose messages are not erased, so that these are sent again.
 func (q *Queue) ForgetReleases(p *Pool) {
 	for seq, r := q.Next(0, false); r != nil && seq <= q.SentHi; seq, r = q.Next(seq+1, false) {
-		if r.Flag&Released != 0 {
+		if r.Flag&Released != 0 && r.Body.Size > 0 {
 			q.touch(p, seq).Flag &^= Released
 		}
 	}

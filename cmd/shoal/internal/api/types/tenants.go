@@ -48,10 +48,12 @@ type TenantChange struct {
 // TenantRemoval is a request to remove a tenant with all that it has.
 type TenantRemoval struct {
 	Name string `json:"name"`
-	// Force: also remove a tenant that has users, connections, sessions or retained messages.
+	// Force: also remove a tenant that has users, connections, sessions or stored messages.
 	Force bool `json:"force,omitempty"`
 	// DryRun: count these, and change nothing.
 	DryRun bool `json:"dry_run,omitempty"`
+	// Cursor is next of the previous answer.
+	Cursor string `json:"cursor,omitempty"`
 }
 
 // TenantRemoved is the answer to a TenantRemoval.
@@ -60,6 +62,8 @@ type TenantRemoved struct {
 	Contents TenantContents `json:"contents"`
 	// Done: the tenant is gone. Otherwise repeat the request, because a large tenant takes several.
 	Done bool `json:"done"`
+	// Next is the cursor for that request.
+	Next string `json:"next,omitempty"`
 }
 
 // TenantContents counts what the removal of a tenant deletes.
@@ -67,9 +71,11 @@ type TenantContents struct {
 	Users       uint64 `json:"users"`
 	Connections uint64 `json:"connections"`
 	// Sessions counts the persistent ones.
-	Sessions         uint64 `json:"sessions"`
+	Sessions uint64 `json:"sessions"`
+	// QueuedMessages includes those of its topics in the queues and dead letters of the operator's clients and connectors.
 	QueuedMessages   uint64 `json:"queued_messages"`
 	RetainedMessages uint64 `json:"retained_messages"`
+	HistoryMessages  uint64 `json:"history_messages"`
 	// AtLeast: there was too much to count it all.
 	AtLeast bool `json:"at_least,omitempty"`
 }
@@ -81,6 +87,7 @@ func (c *TenantContents) Add(other TenantContents) {
 	c.Sessions += other.Sessions
 	c.QueuedMessages += other.QueuedMessages
 	c.RetainedMessages += other.RetainedMessages
+	c.HistoryMessages += other.HistoryMessages
 }
 
 // IsEmpty reports whether there is certainly nothing.
@@ -100,6 +107,7 @@ func (c TenantContents) String() string {
 	add(c.Sessions, "persistent session")
 	add(c.QueuedMessages, "queued message")
 	add(c.RetainedMessages, "retained message")
+	add(c.HistoryMessages, "history message")
 	switch text := strings.Join(parts, ", "); {
 	case c.IsEmpty():
 		return "no users, sessions or retained messages"

@@ -313,7 +313,7 @@ func apiCommand[T any](use, short string, ask func(*apiClient, context.Context) 
 // Commands returns the commands of this package.
 // ofCluster are further subcommands of shoal cluster.
 func Commands(ofCluster ...*cobra.Command) []*cobra.Command {
-	return withTenantFlag([]*cobra.Command{clusterCommand(ofCluster...), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), banCommand(), ruleCommand(), tenantCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), applyCommand(), exportCommand()})
+	return withTenantFlag([]*cobra.Command{clusterCommand(ofCluster...), clientCommand(), sessionCommand(), queueCommand(), subscriptionCommand(), retainedCommand(), eraseCommand(), banCommand(), ruleCommand(), tenantCommand(), historyCommand(), readingsCommand(), connectorCommand(), explainCommand(), healthCommand(), topCommand(), traceCommand(), backupCommand(), restoreCommand(), applyCommand(), exportCommand()})
 }
 
 // downNodes returns the nodes that are not up. The answers of the other nodes lack what only these

@@ -77,7 +77,7 @@ var dropReasonTexts = map[string]map[string]string{
 		"expired":              "The message expired before it was sent",
 		"refused_by_client":    "The client answered the message with an error",
 		"history_overtaken":    "A history had removed the message before the client read it",
-		"cut":                  "An operator has cut the queue",
+		"cut":                  "An operator has cut the queue, or erased them",
 		"missing":              "No replica could read the message, and an operator has skipped it",
 		"session_ended":        "The session ended before the client took the message",
 		"no_member":            "The shared subscription had no client that could take it",

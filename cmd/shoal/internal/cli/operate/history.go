@@ -293,6 +293,9 @@ func writeHistory(out io.Writer, s *histories.Status) error {
 	if s.RemovedForDisk > 0 {
 		fmt.Fprintf(w, "removed early\t%d, because the disks had no room; the last at %s\n", s.RemovedForDisk, localTimeText(s.DiskFullAt))
 	}
+	if s.Erased > 0 {
+		fmt.Fprintf(w, "erased\t%d\n", s.Erased)
+	}
 	if s.Missing > 0 {
 		fmt.Fprintf(w, "missing\t%d, which no replica can read\n", s.Missing)
 	}

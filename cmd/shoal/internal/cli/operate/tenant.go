@@ -115,17 +115,17 @@ func tenantSwitchCommand(name, short string, disabled bool) *cobra.Command {
 
 func tenantRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "remove NAME", Short: "Remove a tenant with its users, sessions and retained messages", Args: cobra.ExactArgs(1),
-		Long: `Remove a tenant. If it has users, connections, sessions or retained messages, the command
+		Use: "remove NAME", Short: "Remove a tenant with its users, sessions and messages", Args: cobra.ExactArgs(1),
+		Long: `Remove a tenant. If it has users, connections, sessions or stored messages, the command
 says how many, and needs --force to delete them. If it is interrupted, the tenant stays
 locked out: run it again.
 
-Its messages stay in the operator's histories and in the queues of other clients until
-they expire. A later tenant of the same name cannot read them, and inherits nothing.`,
+Its messages are erased as by "shoal erase", also from the operator's histories, queues
+and dead letters. A later tenant of the same name inherits nothing.`,
 	}
 	a, output := apiFlags(cmd), cli.OutputFlag(cmd, "text")
 	var removal types.TenantRemoval
-	cmd.Flags().BoolVar(&removal.Force, "force", false, "delete its users, sessions, queued messages and retained messages")
+	cmd.Flags().BoolVar(&removal.Force, "force", false, "delete its users, sessions and stored messages")
 	cmd.Flags().BoolVar(&removal.DryRun, "dry-run", false, "count what would be deleted, and change nothing")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		removal.Name = args[0]
@@ -136,7 +136,7 @@ they expire. A later tenant of the same name cannot read them, and inherits noth
 				return err
 			}
 			part.Contents.Add(all.Contents)
-			if all = part; all.Done || removal.DryRun {
+			if all, removal.Cursor = part, part.Next; all.Done || removal.DryRun {
 				break
 			}
 			fmt.Fprintf(cmd.ErrOrStderr(), "deleted so far: %v\n", all.Contents)

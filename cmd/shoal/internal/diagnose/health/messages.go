@@ -27,7 +27,7 @@ var lossCauses = map[string]struct {
 	"refused_by_target": {Warning, "a node or shard had no room for them", "Look for full queues and disks, and check max-retained-messages."},
 	"missing":           {Warning, "no replica could read them, and an operator has skipped them", "Check the disks, and what else writes to the data directories."},
 	"history_overtaken": {Warning, "a history had removed them before they were read", "Let the reader connect sooner or read faster, or raise the history's limits (`shoal history change`)."},
-	"cut":               {Notice, "an operator has cut the queue", "The log of the node that was asked says who it was."},
+	"cut":               {Notice, "an operator has cut the queue, or erased them", "The log of the node that was asked says who it was."},
 	"expired":           {Notice, "the Message Expiry Interval passed", "If they are needed, let the client connect sooner, or lengthen the interval: at the publisher, or in message-expiry."},
 	"session_ended":     {bySize, "the session expired, was deleted, or was replaced by Clean Start", "Nothing, if an operator has removed the session or its connector. Otherwise, if they are needed, connect without Clean Start and with a longer Session Expiry Interval."},
 	RefusedByClient:     {bySize, "the client answered them with an error", "Look for the cause in the client. What it refuses is not sent again, so let it disconnect while it cannot work."},

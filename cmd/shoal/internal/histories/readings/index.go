@@ -61,6 +61,7 @@ type index struct {
 	unread     []offsets // ascending
 	// removedUs is the time of the newest message that has left the history.
 	removedUs uint64
+	erased    uint64 // the history's count of erased messages
 	windows   []*window
 	// mayHaveOrphans: see dropOrphans.
 	mayHaveOrphans bool
@@ -191,6 +192,9 @@ func (x *index) catchUp(h *shoalpb.HistoryInfo, p *Part, pastTime time.Duration,
 
 // round reads what the index lacks of a history, as far as its time allows. It begins no file of the past after pastTime.
 func (x *index) round(h *shoalpb.HistoryInfo, mayPause bool, pastTime time.Duration, scan scanner) error {
+	if x.erased != h.State.Erased {
+		x.erased, x.id = h.State.Erased, 0 // it is read again, like another history
+	}
 	if k := h.State.Definition.Keys; x.id != h.State.Id || h.End < x.end || !proto.Equal(k, x.keys) || !slices.EqualFunc(x.shared, x.nextShared, definition.SharedKeys.Equal) {
 		x.clear()
 		keys, err := definition.ParseShared(k, x.nextShared)

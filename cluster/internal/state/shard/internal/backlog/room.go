@@ -167,7 +167,7 @@ func (st *Store) evict(x Tailed, bytes uint64, limit shoalpb.Limit) {
 	}
 	for (r == nil || h.Role == SetAside) && t.len() > 0 && owed() > 0 {
 		front := t.spool.Front()
-		if int(front.To-front.From) > x.evictable() || h.Stored() < before && 2*owed() < front.Bytes {
+		if int(front.Len()) > x.evictable() || h.Stored() < before && 2*owed() < front.Bytes {
 			break // the head pays the rest after a refill
 		}
 		st.loseRecords(h, t.spool.RemoveFront(), loss.DroppedOldest, limit)

@@ -90,8 +90,11 @@ func (st *Store) RemoveRecords(h Handle, entries []*shoalpb.ConnectorEntry) []bo
 		}
 	}
 	for _, p := range view.Parts {
-		if from := max(p.From, view.Cursor); p.From <= high && low < p.To && removed.count(from, p.To) == int(p.To-from) {
-			gone, _ := t.spool.Remove(from)
+		if p.From < view.Cursor {
+			p = new(t.spool.Front())
+		}
+		if p.From <= high && low < p.To && removed.count(p.From, p.To) == int(p.Len()) {
+			gone, _ := t.spool.Remove(p.From)
 			st.loseRecords(h, gone, loss.Cut, "") // which counts no removed record as lost
 		}
 	}

@@ -109,6 +109,14 @@ func (q *Queue) TailEnd() uint64 {
 	return 0
 }
 
+// TailMarks returns the marks of the tail, nil without one. They change with it.
+func (q *Queue) TailMarks() *shoalpb.TailMarks {
+	if t := q.tail(); t != nil {
+		return t.marks
+	}
+	return nil
+}
+
 // TailView returns a copy of the outline of the tail, which q must have. cutting says that a Cut is not complete.
 func (q *Queue) TailView() (v spool.View, marks *shoalpb.TailMarks, cutting bool) {
 	t := q.tail()

@@ -223,7 +223,7 @@ func (st *Store) dropExcess(h Handle) bool {
 		return true
 	}
 	front := t.spool.Front()
-	if t.spool.Parts() == 0 || front.To-front.From > uint64(messages) && front.Size >= uint64(bytes) {
+	if t.spool.Parts() == 0 || front.Len() > uint64(messages) && front.Size >= uint64(bytes) {
 		return false
 	}
 	st.loseRecords(h, t.spool.RemoveFront(), loss.DroppedOldest, limit)
@@ -274,7 +274,7 @@ func (h Handle) mayDropForDisk() bool {
 		return Handle{Queue: h.Queue}.reserveLeft() < 0 // format 14 has no light entries
 	}
 	front := t.spool.Front()
-	return t.len()-int(front.To-front.From) >= h.reservedRoom(0) || t.size()-int(front.Size) >= MaxReservedBytes
+	return t.len()-int(front.Len()) >= h.reservedRoom(0) || t.size()-int(front.Size) >= MaxReservedBytes
 }
 
 // dropForDisk drops the oldest part of a tail. The unsent entries of the head are older, so they go first: what the client

@@ -6,6 +6,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -18,7 +19,7 @@ type Refill struct {
 	Client          string
 	Spool, From, To uint64
 	Messages, Bytes int
-	End             uint64
+	End, Rewrites   uint64
 }
 
 // WantsRefill reports whether a head needs records of sealed parts, which only the leader can read.
@@ -38,7 +39,7 @@ func (st *Store) WantedRefill(h Handle) Refill {
 	if !low {
 		messages, bytes = min(st.headLimit(h), int(st.refillShare())), st.tails.sizes.headBytes
 	}
-	return Refill{h.client(), records.ID(), records.Cursor(), records.SealedEnd(messages), messages, bytes, records.End()}
+	return Refill{h.client(), records.ID(), records.Cursor(), records.SealedEnd(messages), messages, bytes, records.End(), records.Rewrites()}
 }
 
 // headRoom returns how much a head may get from its tail. low says that this is at least half of a full refill.
@@ -57,7 +58,7 @@ func (st *Store) headRoom(h Handle) (messages, bytes int, low bool) {
 // cursor are taken, so a repeated or late Refill does nothing.
 func (st *Store) Refill(h Handle, c *shoalpb.Refill) {
 	t := h.tail()
-	if st.IsFrozen() || h.HoldsTail || c.From != t.spool.Cursor() {
+	if st.IsFrozen() || h.HoldsTail || c.From != t.spool.Cursor() || c.Rewrites != t.spool.Rewrites() {
 		return
 	}
 	t.wantsMore = false
@@ -100,6 +101,9 @@ func (st *Store) receiveRecord(h Handle, offset uint64, r *spool.Record, length 
 		t.cutBefore = 0
 	}
 	switch {
+	case r.IsErased():
+		(*removedRecords)(&t.marks.Removed).clear(offset, offset+1)
+		h.skipNumbers(offset)
 	case t.cutBefore > 0 && r.Flag&queue.Value == 0:
 		st.loseRecords(h, alone, loss.Cut, "")
 	case st.recordsExpired(h, r.Until()):
@@ -147,7 +151,7 @@ func (st *Store) loseRecords(h Handle, gone spool.Part, reason loss.Reason, limi
 		high, low := bits.Mul64(denied, t.spool.Bytes())
 		t.marks.DeniedBytes, _ = bits.Div64(high, low, max(t.spool.Bytes()+gone.Bytes, 1))
 	}
-	n := gone.To - gone.From - uint64(st.forgetRemoved(t, gone.From, gone.To))
+	n := quota.Free(gone.Len(), uint64(st.forgetRemoved(t, gone.From, gone.To)))
 	h.skipNumbers(gone.From)
 	st.report(h, Event{Kind: RecordsGone, Loss: Loss{Reason: reason}, From: gone.From, To: gone.To})
 	st.followCursor(h)

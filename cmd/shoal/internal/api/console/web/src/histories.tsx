@@ -2,6 +2,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { get, post, Problem } from "./api.js";
 import { shown } from "./decode.ts";
+import { EraseDialog } from "./erase.tsx";
 import { Check, FormDialog, Input, type Values } from "./form.tsx";
 import { bytes, count, leaderless, plural, seconds } from "./format.js";
 import { type Health, ProblemsOf } from "./health.tsx";
@@ -43,9 +44,13 @@ export function Histories(): VNode {
   const { items, missing = [] } = poll.data ?? {};
   const table = useSort(items, columns);
   const [adding, setAdding] = useState(false);
+  const [erasing, setErasing] = useState(false);
   return (
     <Page title="Histories" intro="A history keeps the messages of some topics, for charts, queries and replay."
-      actions={may("admin") && <button class="primary" onClick={() => setAdding(true)}>Add history…</button>}>
+      actions={may("admin") && <>
+        <button class="danger" onClick={() => setErasing(true)}>Erase messages…</button>
+        <button class="primary" onClick={() => setAdding(true)}>Add history…</button>
+      </>}>
       <Stale error={poll.error} at={poll.at} />
       {missing.length > 0 && <Notice>The list may be old or incomplete: {leaderless(missing)}.</Notice>}
       {items?.length === 0 && missing.length === 0 && <p class="more muted" role="status">There are no histories, so charts begin empty.</p>}
@@ -72,6 +77,7 @@ export function Histories(): VNode {
         </table>
       </Scroll>}
       {adding && <AddHistory topics={[]} close={() => { setAdding(false); poll.reload(); }} />}
+      {erasing && <EraseDialog filter="" close={() => { setErasing(false); poll.reload(); }} />}
     </Page>
   );
 }
@@ -115,7 +121,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
           <dt>Inflow</dt><dd>{bytes(h.bytes_per_hour ?? 0)} in an hour</dd>
           {h.top_client && <><dt>Top client</dt><dd><span class="id">{shown(h.top_client.name)}</span>, with {h.top_client.percent} % of the recent bytes</dd></>}
           {h.top_topic && <><dt>Top topic</dt><dd><span class="id">{shown(h.top_topic.name)}</span>, with {h.top_topic.percent} % of the recent bytes</dd></>}
-          <dt>Removed</dt><dd>{count(h.removed_for_age)} for their age, {count(h.removed_for_size)} for the size, {count(h.removed_for_disk)} for lack of disk space</dd>
+          <dt>Removed</dt><dd>{count(h.removed_for_age)} for their age, {count(h.removed_for_size)} for the size, {count(h.removed_for_disk)} for lack of disk space{h.erased ? `, ${count(h.erased)} erased` : ""}</dd>
           <dt>Kept in</dt><dd>{h.shard}, led by node {h.node}</dd>
           <dt>Replay</dt><dd>Subscribe to <code>$history/{h.name}/-1h/{shown(h.topics[0] ?? "#")}</code> for the last hour and all that follows.</dd>
         </dl>

@@ -139,6 +139,7 @@ export interface Api {
     "history/replay": HistoryReplay;
     "history/replay/cancel": HistoryReplay;
     "sessions/limit": SessionsLimited;
+    erase: Erased;
     "queue/cut": QueueRemoval;
     "queue/skip": QueueRemoval;
     "queue/skip-oldest": QueueRemoval;
@@ -205,6 +206,9 @@ export interface Api {
     DifferenceGroup: DifferenceGroup;
     Drop: Drop;
     Ended: Ended;
+    Erased: Erased;
+    ErasedOfHistory: ErasedOfHistory;
+    Erasure: Erasure;
     Event: Event;
     EverybodyDefinition: EverybodyDefinition;
     Explanation: Explanation;
@@ -825,6 +829,7 @@ export interface History {
   removed_for_age: number;
   removed_for_size: number;
   removed_for_disk: number;
+  erased?: number;
   disk_full_at?: string;
   missing?: number;
   reach_seconds?: number;
@@ -1456,6 +1461,24 @@ export interface SessionsLimited {
   missing?: string[];
   next?: string;
 }
+export interface Erased {
+  histories: ErasedOfHistory[];
+  retained_messages: number;
+  queued_messages: number;
+  dead_letters: number;
+  unreadable_messages?: number;
+  disconnected?: number;
+  time: string;
+  next?: string;
+  waits_for?: string;
+  is_erased?: boolean;
+  down_nodes?: string[];
+  kept_directories?: string[];
+}
+export interface ErasedOfHistory {
+  name: string;
+  messages: number;
+}
 export interface QueueRemoval {
   messages: number;
   from?: string;
@@ -1497,6 +1520,7 @@ export interface FieldChange {
 export interface TenantRemoved {
   contents: TenantContents;
   done: boolean;
+  next?: string;
 }
 export interface TenantContents {
   users: number;
@@ -1504,6 +1528,7 @@ export interface TenantContents {
   sessions: number;
   queued_messages: number;
   retained_messages: number;
+  history_messages: number;
   at_least?: boolean;
 }
 export interface Plan {
@@ -1630,6 +1655,14 @@ export interface Deleted {
   note?: string;
   sessions?: string[];
   session_count?: number;
+}
+export interface Erasure {
+  filter: string;
+  since?: string;
+  until?: string;
+  dry_run?: boolean;
+  wait?: boolean;
+  cursor?: string;
 }
 export interface Event {
   time: string;
@@ -1845,6 +1878,7 @@ export interface TenantRemoval {
   name: string;
   force?: boolean;
   dry_run?: boolean;
+  cursor?: string;
 }
 export interface UserChange {
   name: string;

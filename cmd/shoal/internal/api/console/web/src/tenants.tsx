@@ -195,7 +195,7 @@ function Dialog({ question, tenant, close }: { question: Question; tenant: Tenan
 
 const contentsText = (c: TenantContents): string => (c.at_least ? "at least " : "") + [
   plural(c.users, "user"), plural(c.connections, "connection"), plural(c.sessions, "persistent session"),
-  plural(c.queued_messages, "queued message"), plural(c.retained_messages, "retained message"),
+  plural(c.queued_messages, "queued message"), plural(c.retained_messages, "retained message"), plural(c.history_messages, "history message"),
 ].join(", ");
 
 // previewInterval is long, because each preview reads all shards and writes a line of the audit log.
@@ -206,7 +206,7 @@ function Removal({ tenant, close }: { tenant: Tenant; close: () => void }): VNod
   const { data, error } = usePoll(() => post("tenant/remove", { name, dry_run: true }), previewInterval, [name]);
   const remove = async (v: Values): Promise<undefined> => {
     if (v.text("name").trim() !== name) throw new Error("That is not the name of this tenant");
-    for (let done = false; !done;) ({ done } = await post("tenant/remove", { name, force: true }));
+    for (let done = false, next: string | undefined; !done;) ({ done, next } = await post("tenant/remove", { name, force: true, cursor: next ?? "" }));
   };
   return (
     <FormDialog title="Remove this tenant?" action="Remove" danger submit={remove} close={close}>

@@ -22,3 +22,12 @@ printed '^sensor-1 .* 10\.[0-9.]+:[0-9]+'
 
 #: refused --oldest
 printed 'would delete 1 message'
+
+#: before only counts them
+publish devices/sensor-1/state again -r
+
+#: refused only counts them
+printed '^retained messages +1$'
+
+#: after --force --wait
+printed 'All running nodes have wiped'
