@@ -184,7 +184,7 @@ func TestConsoleMarksWhatItCannotCheck(t *testing.T) {
 		gateway.Publish("plant/"+m[0], m[1], 1)
 	}
 	p := openConsole(t, n.http)
-	p.openReadings("limits", `{"temp":{"max":80},"tmep":{"max":80}}`)
+	p.openReadings("limits", `{"temp":{"max":80},"tmep":{"max":80}}`, "window", "0")
 	p.shows(".counts", "1 outside limits")
 	p.shows("tbody tr:nth-child(1) .value.unsure", "ERR")
 	p.shows("tbody tr:nth-child(2) .value.alarm", "80.0000001")
@@ -246,7 +246,7 @@ func TestConsoleNamesItemsByKey(t *testing.T) {
 	}
 
 	gateway.Publish("plant/kepware", `{"values":[`+rpm+`,`+temp+`]}`, 1)
-	p.openReadings("filter", "plant/kepware", "fields", `["values.0.v"]`, "limits", `{"values.0.v":{"max":80}}`)
+	p.openReadings("filter", "plant/kepware", "fields", `["values.0.v"]`, "limits", `{"values.0.v":{"max":80}}`, "window", "0")
 	p.shows("tbody .value.unsure", "1510")
 	p.shows("main", "Choose the item by its key")
 	p.find("the value", `document.querySelector("a.value")`, "it.click()")

@@ -99,7 +99,7 @@ func TestConsoleChartsLateSamples(t *testing.T) {
 	send(95, time.Second)
 	send(60, time.Hour)
 	p := openConsole(t, n.http)
-	p.openReadings("limits", `{"temp":{"max":80}}`, "topic", "plant/oven", "field", "temp", "range", "6h")
+	p.openReadings("limits", `{"temp":{"max":80}}`, "window", "0", "topic", "plant/oven", "field", "temp", "range", "6h")
 	p.shows(".value.unsure", "in doubt")
 	p.shows("main", "shoal history change plant --for plant/oven --time ts")
 	n.shoal("history", "change", "plant", "--time", "ts")

@@ -60,7 +60,7 @@ function InWindow({ value: { window: w, number }, bounds }: { value: ReadingValu
   const text = (s: ReadingSample): string => readingText(s.number, undefined, bounds);
   return (
     <>
-      {w?.worst && <small class="worst" title={moment(Date.parse(w.worst.time))}>worst {text(w.worst)} at {clock(Date.parse(w.worst.time))}</small>}
+      {w?.worst && w.worst.number !== number && <small class="worst" title={moment(Date.parse(w.worst.time))}>worst {text(w.worst)} at {clock(Date.parse(w.worst.time))}</small>}
       {w?.min && w.max && !w.worst && number === undefined && <small>{text(w.min)} to {text(w.max)}</small>}
       {w?.gap && <small>{gaps[w.gap]}</small>}
     </>
