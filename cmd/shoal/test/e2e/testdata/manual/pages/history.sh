@@ -6,6 +6,12 @@ publish devices/sensor-1/temp 21.5
 #: interrupt mosquitto_sub
 await grep -Fx "$(fenced '/temp 21.5')" "${output:?}"
 
+#: before shoal history replay
+as feeder sub -c -i app -t 'devices/#' -E
+
+#: after shoal history replay
+says '^21\.5$' as feeder sub -c -i app -t 'devices/#' -C 1 -W 30
+
 #: after shoal history read devices --topic devices/sensor-1/temp
 printed 'devices/sensor-1/temp.*21\.5'
 
