@@ -34,7 +34,7 @@ func devReady(said *buffer) (nodes map[string][]string, count int) {
 func runDev(ctx context.Context, t *testing.T, said *buffer, flags ...string) error {
 	root := rootCommand()
 	root.SetOut(said)
-	root.SetArgs(append([]string{"dev", "--base-port=0", "--shards=1", "--data-dir=" + t.TempDir()}, flags...))
+	root.SetArgs(append([]string{"dev", "--base-port=0", "--data-dir=" + t.TempDir()}, flags...))
 	err := root.ExecuteContext(ctx)
 	if err != nil { // for a test that waits in vain
 		fmt.Fprintln(said, err)
@@ -50,7 +50,7 @@ func TestDev(t *testing.T) {
 	var said buffer
 	result := make(chan error, 1)
 	file := writeTestFile(t, "shoal.yaml", "histories: [{name: mine, topics: [t]}]")
-	go func() { result <- runDev(ctx, t, &said, "--restart-after=1ms", "--config="+file) }()
+	go func() { result <- runDev(ctx, t, &said, "--shards=1", "--restart-after=1ms", "--config="+file) }()
 	count := 0
 	eventually(t, "three nodes", &said, func() bool { _, count = devReady(&said); return count == devNodes })
 	nodes, _ := devReady(&said)
@@ -110,7 +110,7 @@ func TestDevDemo(t *testing.T) {
 	var said buffer
 	result := make(chan error, 1)
 	go func() {
-		result <- runDev(ctx, t, &said, "--demo")
+		result <- runDev(ctx, t, &said, "--shards=1", "--demo")
 	}()
 	eventually(t, "the demo", &said, func() bool {
 		_, ready := devReady(&said)

@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -218,8 +219,14 @@ func TestServeRefusesBadInputAndChangesNothing(t *testing.T) {
 		{[]string{"--http-addr=" + busy.http}, cli.ExitFailed, "shoal: open HTTP listener (http-addr): 127.0.0.1:"},
 	} {
 		data := filepath.Join(dir, "untouched")
-		args := append([]string{"serve", "--node-id=b", "--data-dir=" + data, "--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0",
-			"--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0"}, tc.flags...)
+		args := append([]string{"serve"}, tc.flags...)
+		for _, usual := range []string{"--node-id=b", "--data-dir=" + data, "--mqtt-addr=127.0.0.1:0", "--http-addr=127.0.0.1:0",
+			"--gossip-addr=127.0.0.1:0", "--rpc-addr=127.0.0.1:0"} {
+			name, _, _ := strings.Cut(usual, "=")
+			if !slices.ContainsFunc(tc.flags, func(flag string) bool { return strings.HasPrefix(flag, name+"=") }) {
+				args = append(args, usual)
+			}
+		}
 		out, err := exec.CommandContext(testContext(t), program(t), args...).CombinedOutput()
 		if e, ok := err.(*exec.ExitError); !ok || e.ExitCode() != tc.code || !strings.HasPrefix(string(out), tc.want) {
 			t.Errorf("%q: %v\n%s", tc.flags, err, out)

@@ -115,7 +115,13 @@ func TestConfigCheck(t *testing.T) {
 		{args: tls + "--tls-cert={cert} --tls-key={key} --tls-client-ca={ca} --tls-crl={garbage}", errors: []string{"no revocation list"}},
 		{args: "--tls-cert={cert} --tls-key={key} --data-dir={dir}/${NODE}", warnings: []string{"${NODE} is used literally", "--tls-cert: has no effect"}},
 	} {
-		code, out := run("config check -o json --node-id=a --data-dir={dir}/data " + tc.args)
+		line := "config check -o json " + tc.args
+		for flag, usual := range map[string]string{"--node-id=": "a", "--data-dir=": "{dir}/data"} {
+			if !strings.Contains(line, flag) {
+				line += " " + flag + usual
+			}
+		}
+		code, out := run(line)
 		var got findings
 		if err := json.Unmarshal([]byte(out), &got); err != nil {
 			t.Fatalf("%s: %v\n%s", tc.args, err, out)

@@ -188,7 +188,10 @@ func TestClearingFlags(t *testing.T) {
 		port, subscribed := startBroker(t)
 		run := func(words ...string) string {
 			t.Helper()
-			out, err := shoal(ctx, nil, append([]string{words[0], "-p", port, "-V", version, "-q", "1"}, words[1:]...)...)
+			if !slices.Contains(words, "-q") {
+				words = append(words, "-q", "1")
+			}
+			out, err := shoal(ctx, nil, append([]string{words[0], "-p", port, "-V", version}, words[1:]...)...)
 			if err != nil {
 				t.Fatalf("%q: %v", words, err)
 			}
