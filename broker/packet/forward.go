@@ -103,6 +103,20 @@ func ResponseTopic(block []byte) []byte {
 	return findResponseTopic(block).data
 }
 
+// IsRequestOrResponse reports whether a Forward block has a Response Topic or Correlation Data (MQTT 5 §4.10).
+func IsRequestOrResponse(block []byte) bool {
+	if len(block) == 0 {
+		return false
+	}
+	r := reader{rest: block, packet: TypePublish, ps: properties{in: TypePublish, block: block}}
+	for r.next() {
+		if r.ps.id == propResponseTopic || r.ps.id == propCorrelationData {
+			return true
+		}
+	}
+	return false
+}
+
 // WithResponseTopic returns a copy of a Forward block with another Response Topic. The block must have one.
 func WithResponseTopic(block []byte, name string) []byte {
 	old := findResponseTopic(block)

@@ -94,7 +94,7 @@ func (t *Taker) askRestoring(ctx context.Context, group uint32) *shoalpb.LoadRep
 func answerRestoring(parent context.Context, g *raftgroup.Replica) *shoalpb.LoadReply {
 	ctx, cancel := context.WithTimeout(parent, peers.AskTimeout)
 	defer cancel()
-	if !g.LeadsAlone() && g.Confirm(ctx) != nil {
+	if term, _ := g.LedTo(); !g.LeadsAlone() && g.ConfirmLately(ctx, term) != nil {
 		return &shoalpb.LoadReply{NotLeader: true}
 	}
 	r := &shoalpb.LoadReply{}

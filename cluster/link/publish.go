@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/broker/lockorder"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/shoalmq/shoal/cluster/internal/scheduling/batching"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/order"
 	"github.com/shoalmq/shoal/cluster/task"
@@ -186,7 +187,7 @@ func (l *Link) submit(p *publish) {
 	}
 	answeredAt := l.pub.answeredAt
 	l.mu.Unlock()
-	l.noteRest(answeredAt)
+	l.noteRest(p.m, answeredAt)
 	if !l.route(p) {
 		l.postpone(p)
 	}
@@ -218,6 +219,7 @@ func (l *Link) publishUnordered(m *shoalpb.Message, done func(error)) {
 	l.mu.Lock()
 	l.countUnsettled()
 	l.mu.Unlock()
+	l.pub.rest.Store(int64(batching.Awaited)) // by the request of an operator or a back end
 	if p := (&publish{m: m, done: done}); !l.route(p) {
 		l.postpone(p)
 	}

@@ -2,6 +2,7 @@ package outbound
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -178,7 +179,11 @@ func (b *backlog) enqueue(q *CommandQueue, c *Command) {
 		q.listed = true
 		b.queues = append(b.queues, q)
 	}
-	if q.lastQueued == 0 || batching.MayWait(now-q.lastQueued, c.Rest, time.Duration(b.interval.Load())) {
+	sinceLast := now - q.lastQueued
+	if q.lastQueued == 0 {
+		sinceLast = math.MaxInt64
+	}
+	if batching.MayWait(sinceLast, c.Rest, time.Duration(b.interval.Load())) {
 		c.Paced()
 	}
 	if c.paced != q.wasPaced.Load() {

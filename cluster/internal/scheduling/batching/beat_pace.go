@@ -27,11 +27,14 @@ func (p *Pace) Rest(now time.Time) time.Duration {
 // Sent notes that the waiting batch has left.
 func (p *Pace) Sent() { p.due = time.Time{} }
 
+// Awaited is the rest before a publish for which somebody is known to wait.
+const Awaited time.Duration = -1
+
 // MayWait reports whether a publish is paced. sinceLast is the time since its client's last publish to the group, and rest
 // the time since the client last got something that it may have waited for. interval is the group's, or 0 if that is not known.
 //
 // A client whose answer depends on another client's message sends a beat after its own was answered. The margin
 // covers that, or the two would keep each other on beats.
 func MayWait(sinceLast, rest, interval time.Duration) bool {
-	return sinceLast >= quietTime || interval > 0 && min(sinceLast, rest) >= interval+2*window
+	return rest != Awaited && (sinceLast >= quietTime || interval > 0 && min(sinceLast, rest) >= interval+2*window)
 }

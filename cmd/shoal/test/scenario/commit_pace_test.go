@@ -12,6 +12,7 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // sendSteadily lets devices publish out of phase, each once in a period and after its last answer, until stop is called.
@@ -158,6 +159,18 @@ func TestClientsInAHurryDoNotWait(t *testing.T) {
 			asks, serves := connect(clean+"/response"), connect(clean+"/request", mqtttest.Resume())
 			exchange(clean, 35*ms, asks, asks, serves, serves)
 			exchange(apart, ms, connect(""), connect(apart+"/response", mqtttest.Resume()), connect(""), connect(apart+"/request", mqtttest.Resume()))
+
+			for name, properties := range map[string]packet.MessageProperties{"a Response Topic": {ResponseTopic: "r"}, "Correlation Data": {CorrelationData: []byte{1}}} {
+				c := connectReader(p, packet.V5)
+				expect("a rare message with "+name, 110*ms, func(int) {
+					c.Write(&packet.Publish{Topic: []byte("t"), QoS: 1, PacketID: c.NextID(), Forward: properties.AppendForward(nil)})
+					c.Next()
+					time.Sleep(110 * ms)
+				})
+			}
+			expect("a back end that publishes by HTTP", 0, func(int) {
+				must(p.Node().Publish(t.Context(), &shoalpb.Message{Topic: "t", Qos: 1}))
+			})
 		})
 	}
 }
