@@ -24,6 +24,11 @@ func (b *Broker) Events() *event.Recorder { return b.config.Events }
 // hasEventWatchers reports whether somebody watches live events, such as a trace.
 func (b *Broker) hasEventWatchers() bool { return b.config.Events.Watched() }
 
+// isPublishWatched is hasEventWatchers for the events of one publish. A trace of something else then slows no publisher.
+func (c *conn) isPublishWatched(name string) bool {
+	return c.broker.config.Events.WatchesPublish(c.accepted.clientID, name)
+}
+
 // newEvent returns an event about the client and a message, or a Topic Filter.
 func (c *conn) newEvent(kind event.Kind, publisher, topic string, qos uint8) event.Event {
 	return event.Event{Kind: kind, Client: c.accepted.clientID, Address: event.AddressOf(c.remotePeer().Remote), Publisher: publisher, Topic: topic, QoS: qos}

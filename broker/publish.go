@@ -85,7 +85,7 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	if !code.Failed() {
 		s.published++
 		c.rememberPublish(s, name)
-		if c.broker.hasEventWatchers() {
+		if s.isWatched = c.isPublishWatched(name); s.isWatched {
 			c.recordPublish(event.Publish, p, name, code, "")
 		}
 	}
@@ -257,7 +257,7 @@ func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span ev
 	qos, id := uint8(p.QoS), p.PacketID
 	s.withAck++
 	c.accepted.beginLinkPath()
-	pass := !code.Failed() && span == nil && !c.broker.hasEventWatchers() && (qos == 1 || !c.accepted.durable)
+	pass := !code.Failed() && span == nil && !s.isWatched && (qos == 1 || !c.accepted.durable)
 	published := s.takeTimestamp()
 	if pass {
 		message.Fill(&s.message, p, name, c.accepted.clientID)
@@ -356,7 +356,7 @@ func (c *conn) routePublish(dup bool, m *shoalpb.Message, a pendingAck, token se
 		a.span.Route()
 	}
 	done := func(err error) { c.publishDone(a, token, err) }
-	if c.broker.hasEventWatchers() {
+	if c.isPublishWatched(m.Topic) {
 		done = c.withAnswerEvent(m, a.id, done)
 	}
 	if a.qos == 2 && c.accepted.durable {

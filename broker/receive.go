@@ -23,6 +23,8 @@ type scratch struct {
 	acksOut batchedAcks
 	// hasTimestamp: takeTimestamp has returned a time since the last finishBatch.
 	hasTimestamp bool
+	// isWatched: a trace wants the events of publish, if that was accepted.
+	isWatched bool
 	// remembered is the topic that rememberPublish has got last since the last finishBatch.
 	remembered string
 	// published counts the accepted messages since the last finishBatch.

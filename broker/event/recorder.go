@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/topic"
 )
 
 // MaxWatch is the longest time that a watch lasts.
@@ -44,6 +46,17 @@ func New(node string) *Recorder {
 // Watched reports whether there is a watch. Callers check it before they build an Event of a kind
 // that is not kept.
 func (r *Recorder) Watched() bool { return r != nil && r.watches.Load() != nil }
+
+// WatchesPublish reports whether a watch may select the events of a client's publish, up to its answer.
+func (r *Recorder) WatchesPublish(client, name string) bool {
+	if r == nil {
+		return false
+	}
+	watches := r.watches.Load()
+	return watches != nil && slices.ContainsFunc(*watches, func(w *watch) bool {
+		return (w.filter.Client == "" || w.filter.Client == client) && (w.filter.Topic == "" || topic.MatchOne(w.filter.Topic, name))
+	})
+}
 
 // Note records an event. Without a watch it ignores events of kinds that are not kept.
 func (r *Recorder) Note(e Event) {

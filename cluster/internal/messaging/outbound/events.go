@@ -22,7 +22,7 @@ func (n *Node) NoteTargets(m *shoalpb.Message, t *directory.Targets) {
 			n.Events.Note(event.Event{Kind: event.Clear, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Retain: true})
 		}
 	}
-	if !n.Events.Watched() {
+	if !n.Events.WatchesPublish(m.Publisher, m.Topic) {
 		return
 	}
 	e := event.Event{Kind: event.Match, Client: m.Publisher, Topic: m.Topic, QoS: uint8(m.Qos), Reason: "nobody subscribes to this topic"}
