@@ -58,6 +58,9 @@ func (n *Inventory) DeleteSession(parent context.Context, client string) (found 
 		return false, err
 	}
 	defer cancel()
+	if ended, err := n.links.EndOfflineSession(ctx, client, 0); ended && err == nil { // one commit, where a takeover needs three
+		return true, nil
+	}
 	s, err := n.session(ctx, client)
 	if err != nil || s == nil {
 		return false, err
@@ -68,8 +71,9 @@ func (n *Inventory) DeleteSession(parent context.Context, client string) (found 
 		}
 	}
 	conn, err := n.links.EndSession(ctx, client)
-	for err == nil && s != nil && s.conn <= conn { // otherwise the client has begun a new session
-		task.Pause(ctx, peers.RetryDelay)
+	// With a higher number, the client has begun a new session.
+	for pause := time.Millisecond; err == nil && s != nil && s.conn <= conn; pause = min(2*pause, peers.RetryDelay) {
+		task.Pause(ctx, pause)
 		s, err = n.session(ctx, client)
 	}
 	return true, err

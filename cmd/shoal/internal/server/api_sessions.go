@@ -47,11 +47,11 @@ func (a apiSessions) Subscriptions(ctx context.Context, q api.Query) (report.Pag
 	return page, err
 }
 
-// maxDeletesPerRequest is how many sessions or connections one request can end, and
-// maxConcurrentDeletes how many it ends at the same time. Each of them waits for its shard.
+// maxDeletesPerRequest is how many sessions or connections one request can end, and maxConcurrentDeletes how many it ends at the
+// same time. These share their shards' commits.
 const (
 	maxDeletesPerRequest = 100
-	maxConcurrentDeletes = 16
+	maxConcurrentDeletes = maxDeletesPerRequest
 )
 
 func (a apiSessions) Kick(ctx context.Context, q api.Query) (types.Deleted, error) {
