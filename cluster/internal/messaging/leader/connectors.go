@@ -50,7 +50,7 @@ func (l *Leads) LedConnectors() (list []*shoalpb.ConnectorInfo) {
 
 // readConnectors answers a request for connectors.
 func (l *Lead) readConnectors(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
-	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
+	r := &shoalpb.SessionsReply{Knows: lastSessionsField()}
 	page := setAsidePage{after: req.SetAsideAfter, limit: int(min(req.SetAside, waitingPage))}
 	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		r.Connectors = slices.DeleteFunc(m.Connectors(now), func(i *shoalpb.ConnectorInfo) bool {

@@ -21,11 +21,14 @@ func (l *Lead) readConfirmed(ctx context.Context, f func(m *Machine, now uint64)
 	return true
 }
 
-// sessionsFields are the fields of a request for sessions that this version knows.
-var sessionsFields = new(shoalpb.SessionsRequest).ProtoReflect().Descriptor().Fields()
+// lastSessionsField returns the number of the last field of a request for sessions that this version knows.
+func lastSessionsField() uint32 {
+	fields := (*shoalpb.SessionsRequest)(nil).ProtoReflect().Descriptor().Fields()
+	return uint32(fields.Get(fields.Len() - 1).Number())
+}
 
 func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *shoalpb.SessionsReply {
-	r := &shoalpb.SessionsReply{Knows: uint32(sessionsFields.Get(sessionsFields.Len() - 1).Number())}
+	r := &shoalpb.SessionsReply{Knows: lastSessionsField()}
 	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		if u := m.QueueUsage(); !u.Moving {
 			r.Queued = &u.Used
