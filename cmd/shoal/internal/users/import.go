@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -50,9 +51,9 @@ func (s *Service) Import(ctx context.Context, in types.Import) (types.Imported, 
 	leaving := map[string][]string{} // the names for each leavingNote
 	doubts := s.newMistakes(before)
 	size, done := 0, 0
+	read, errs := s.readRecords(ctx, before, in.Users)
 	for i := range in.Users {
-		r := &in.Users[i]
-		u, err := s.readRecord(ctx, before, r)
+		r, u, err := &in.Users[i], read[i], errs[i]
 		switch {
 		case ctx.Err() != nil:
 			return types.Imported{Results: results[:done]}, ctx.Err()
@@ -123,6 +124,26 @@ func checkImportSize(records []types.UserRecord) error {
 		return refusal(TooLarge, "users: has %d passwords, which are slow to hash; send at most %d at a time", passwords, types.MaxImportPasswords)
 	}
 	return nil
+}
+
+// readRecords is readRecord for all. Those with passwords are read at the same time.
+func (s *Service) readRecords(ctx context.Context, all *directory.Users, records []types.UserRecord) ([]*shoalpb.User, []error) {
+	users, errs := make([]*shoalpb.User, len(records)), make([]error, len(records))
+	var wg sync.WaitGroup
+	places := make(chan struct{}, s.hashers())
+	for i := 0; i < len(records) && ctx.Err() == nil; i++ {
+		if records[i].Password == "" {
+			users[i], errs[i] = s.readRecord(ctx, all, &records[i])
+			continue
+		}
+		places <- struct{}{}
+		wg.Go(func() {
+			users[i], errs[i] = s.readRecord(ctx, all, &records[i])
+			<-places
+		})
+	}
+	wg.Wait()
+	return users, errs
 }
 
 // readRecord checks a record and hashes its password. If the user has this password already, it keeps the hash.

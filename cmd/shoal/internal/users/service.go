@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -31,7 +32,8 @@ type Service struct {
 	// SharesProofs: nodes tell each other of right passwords. See Sharing.
 	SharesProofs bool
 
-	hashing sync.Mutex // one Argon2id at a time, which takes 19 MiB
+	hashingOnce sync.Once
+	hashing     chan struct{} // see hashers
 }
 
 // readTimeout is how long a read waits for a lease. It is longer than an election.
@@ -128,12 +130,22 @@ func (s *Service) newSecret(password, hash string) (generated, stored string, er
 		generated, stored = auth.NewSecret()
 		return generated, stored, nil
 	}
-	s.hashing.Lock()
-	defer s.hashing.Unlock()
+	s.hashingOnce.Do(func() { s.hashing = make(chan struct{}, s.hashers()) })
+	s.hashing <- struct{}{}
+	defer func() { <-s.hashing }()
 	if stored, err = auth.HashPassword([]byte(password)); err != nil {
 		err = fmt.Errorf("password: %w", err)
 	}
 	return "", stored, err
+}
+
+// hashers returns how many passwords are hashed at a time: one for each processor, if as much memory as users may take is enough.
+func (s *Service) hashers() int {
+	const argon2Bytes = 19 << 20
+	if s.MaxBytes == 0 {
+		return runtime.GOMAXPROCS(0)
+	}
+	return max(min(runtime.GOMAXPROCS(0), int(s.MaxBytes/argon2Bytes)), 1)
 }
 
 func (s *Service) nowMs() int64 { return s.Logins.now().UnixMilli() }
