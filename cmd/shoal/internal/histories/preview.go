@@ -26,6 +26,9 @@ const (
 	maxMembers, maxMemberValues  = 200, 100
 	maxPreviewRows, maxRowValues = 50, 8
 	maxExampleBytes              = 4 << 10
+
+	// usualLeadSeconds is how far the clock of a device may run ahead without a remark.
+	usualLeadSeconds = 60
 )
 
 // Preview is what the keys of a history would make of its recent messages. It leaves out Sparkplug B, to which they do not apply.
@@ -60,8 +63,11 @@ type PreviewRow struct {
 	Topic    string `json:"topic"`
 	Device   string `json:"device,omitempty"`
 	Messages int    `json:"messages"`
-	// SampleTime is the newest time in its last message, if the key time finds one.
+	// SampleTime is the newest time in its last message, if the key time finds one that counts.
 	SampleTime time.Time `json:"sample_time,omitzero"`
+	// LeadSeconds is present if a time in that message does not count, so that the arrival does. It is how far that time lies
+	// in the future, and negative for one before September 2001.
+	LeadSeconds int64 `json:"lead_seconds,omitempty"`
 	// BadTime: the key time has found what cannot be read in that message.
 	BadTime bool `json:"bad_time,omitempty"`
 	// Readings are the first ones of that message.
@@ -168,7 +174,7 @@ func (p *previewer) addRows(m *shoalpb.Message) {
 		row := p.rows[name]
 		if !counted[row] {
 			if counted[row], row.Messages = true, row.Messages+1; m.History.Offset >= row.offset {
-				row.offset, row.Readings, row.SampleTime, row.BadTime = m.History.Offset, nil, time.Time{}, false
+				row.offset, row.Readings, row.SampleTime, row.LeadSeconds, row.BadTime = m.History.Offset, nil, time.Time{}, 0, false
 			}
 		}
 		if row.offset == m.History.Offset {
@@ -178,7 +184,9 @@ func (p *previewer) addRows(m *shoalpb.Message) {
 }
 
 func (row *previewRow) add(r *payload.Reading) {
-	if at := timeOf(r.TimeUs()); at.After(row.SampleTime) {
+	if lead := r.IgnoredLead(); math.Abs(lead) > usualLeadSeconds {
+		row.LeadSeconds = int64(lead)
+	} else if at := timeOf(r.TimeUs()); at.After(row.SampleTime) {
 		row.SampleTime = at
 	}
 	row.BadTime = row.BadTime || r.HasBadTime()

@@ -1,9 +1,17 @@
 package e2e
 
 import (
+	"encoding/json"
 	"fmt"
+	"io"
+	"log"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/shoalmq/shoal/broker/auth"
@@ -93,4 +101,57 @@ func TestConsoleWall(t *testing.T) {
 		const it = document.querySelector(selector), box = it.getBoundingClientRect();
 		return it.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2));
 	})`, "true")
+}
+
+// TestConsoleWallBehindBalancer: a wall whose node is killed says so while the balancer has not noticed, and then goes on at
+// another node without a new login. When the login expires, the form appears, and leads back to the wall.
+//
+//test:long
+func TestConsoleWallBehindBalancer(t *testing.T) {
+	skipIfShort(t)
+	c := newCluster(t, 3, 1)
+	tokens := "--http-token-file=" + scratchFile(t, "token", "the token of an admin")
+	for _, n := range c.nodes {
+		n.flags = append(n.flags, tokens)
+	}
+	c.serve().nodes[0].shoal("history", "add", "plant", "--topic=plant/#", tokens)
+	const password = "the password of the wall"
+	command(t, password, program, "user", "add", "wall", "--role=read", "--stdin", tokens, "--http-addr="+c.nodes[0].http)
+	var history struct{ Node string }
+	must(t, json.Unmarshal([]byte(c.nodes[0].shoal("history", "show", "plant", "--output=json", tokens)), &history))
+	first := c.byName(history.Node)
+	other := c.nodes[slices.IndexFunc(c.nodes, func(n *node) bool { return n != first })]
+
+	var chosen atomic.Pointer[node]
+	chosen.Store(first)
+	balancer := httptest.NewServer(&httputil.ReverseProxy{ErrorLog: log.New(io.Discard, "", 0), Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(&url.URL{Scheme: "http", Host: chosen.Load().http})
+		r.Out.Host = r.In.Host
+	}})
+	t.Cleanup(balancer.Close)
+	publishAll(t, c, 1, `{"temp":61}`)
+	p := openConsole(t, balancer.Listener.Addr().String())
+	logIn := func() {
+		t.Helper()
+		p.fill("User", "wall")
+		p.fill("Password", password)
+		p.click("Log in")
+	}
+	p.openReadings("limits", `{"temp":{"max":80}}`, "wall", "1")
+	logIn()
+	p.shows(".wall .value", "61")
+
+	c.kill(first)
+	p.shows(".status .notice", "the proxy reaches no node")
+	p.shows(".wall.old .value", "61")
+	chosen.Store(other)
+	publishAll(t, c, 1, `{"temp":95}`)
+	p.shows(".wall:not(.old) .value.alarm", "95")
+	p.find("no warning", `!document.querySelector(".status .notice")`, "")
+
+	other.shoal("user", "set", "wall", "--expires=1s", tokens)
+	p.shows("main", "Your login has ended")
+	other.shoal("user", "set", "wall", "--expires=never", tokens)
+	logIn()
+	p.shows(".wall .value.alarm", "95")
 }

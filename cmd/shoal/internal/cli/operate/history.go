@@ -183,7 +183,7 @@ func historyChangeCommand() *cobra.Command {
 			text += "\nit is managed by " + managerText(s.ManagedBy)
 		}
 		if _, err = fmt.Fprintln(cmd.OutOrStdout(), text); len(*cmp.Or(c.Device, new([]string)))+len(*cmp.Or(c.Time, new([]string))) > 0 {
-			a.warnOfMissingPaths(cmd, c)
+			a.warnOfUnfitKeys(cmd, c)
 		}
 		return err
 	}
@@ -193,14 +193,18 @@ func historyChangeCommand() *cobra.Command {
 // maxNamedMembers keeps a warning to a few lines.
 const maxNamedMembers = 30
 
-// warnOfMissingPaths only warns, because a device may not have published yet.
-func (a *apiClient) warnOfMissingPaths(cmd *cobra.Command, c histories.Change) {
+// warnOfUnfitKeys only warns, because a device may not have published yet.
+func (a *apiClient) warnOfUnfitKeys(cmd *cobra.Command, c histories.Change) {
 	var p histories.Preview
 	if a.call(cmd.Context(), "try the keys", http.MethodPost, "/api/v1/history/preview", c, &p) != nil {
 		return
 	}
 	if p.Messages == 0 && c.For != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), visibleLine("warning: no recent message of the history matches "+c.For))
+	}
+	if i := slices.IndexFunc(p.Rows, func(r histories.PreviewRow) bool { return r.LeadSeconds > 0 }); i >= 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), visibleLine(fmt.Sprintf("warning: the last time on %s lies %d minutes in the future, so the arrival counts; check --time-zone and the device's clock",
+			p.Rows[i].Topic, p.Rows[i].LeadSeconds/60)))
 	}
 	if len(p.Missing) == 0 {
 		return

@@ -94,7 +94,7 @@ type Value struct {
 	// Text has up to 64 bytes of the value, unless that is a bare number. If it is unknown, it says why.
 	Text string `json:"text,omitempty"`
 	// Unknown is why the latest value is not known. Only with moved there may be a number, that of the item now at the position, and with ambiguous one that is outside.
-	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=left_out,enum=expired,enum=no_birth,enum=moved,enum=ambiguous,enum=too_late,enum=missing"`
+	Unknown Unknown `json:"unknown,omitempty" jsonschema:"enum=reading,enum=unreadable,enum=replaced,enum=empty,enum=left_out,enum=expired,enum=no_birth,enum=moved,enum=ambiguous,enum=too_late,enum=missing"`
 	// Doubt is why the number may not be the present value of one sensor. With limits it is unchecked, unless it is outside, or a window answers the doubt.
 	Doubt Doubt `json:"doubt,omitempty" jsonschema:"enum=devices,enum=order,enum=units,enum=clock,enum=list,enum=time,enum=renamed"`
 	// Advice explains a doubt or a field that is missing, and names what ends that.
@@ -171,6 +171,8 @@ const (
 	Unreadable Unknown = "unreadable"
 	// Replaced means that a later message has another shape there, or is a birth without it.
 	Replaced Unknown = "replaced"
+	// Empty means that a later message has no payload, like one that deletes a retained message.
+	Empty Unknown = "empty"
 	// LeftOut means that it may be one of the fields for which there was no room.
 	LeftOut Unknown = "left_out"
 	// Expired means that its last message has left the history.
@@ -190,7 +192,7 @@ const (
 var unknownTexts = map[Unknown]string{
 	StillReading: "(still reading)", Unreadable: "(unreadable payload)", Replaced: "(no single value)", LeftOut: "(left out)",
 	Expired: "(no longer kept)", NoBirth: "(no birth)", Moved: "(position changes)", Ambiguous: "(in two topics)",
-	TooLate: "(came too late)", Missing: "(missing)",
+	TooLate: "(came too late)", Missing: "(missing)", Empty: "(empty message)",
 }
 
 func (u Unknown) text() string { return unknownTexts[u] }

@@ -358,3 +358,10 @@ func compareWithFold(l *List, q *Query, fold map[[2]string]plainSeries, keys *sh
 	}
 	return nil
 }
+
+// TestEmptyMessage: the fields before it cannot be checked, and say why.
+func TestEmptyMessage(t *testing.T) {
+	atEachLeader(t, nil, "temp", "t (empty message)?", "", `{"temp":60}`, "")
+	atEachLeader(t, nil, "temp", "t (no single value)?", "", `{"temp":60}`, "off")
+	atEachLeader(t, nil, "temp", "t 61", "", `{"temp":60}`, "", `{"temp":61}`)
+}

@@ -44,6 +44,10 @@ func (f *fact) isAfter(other *fact) bool {
 	return cmp.Or(cmp.Compare(f.sampleUs, other.sampleUs), cmp.Compare(f.end, other.end)) > 0
 }
 
+func (f *fact) isEmptyPayload() bool {
+	return f.name == "" && f.kind == payload.Plain && f.text == "" && math.IsNaN(f.number)
+}
+
 // doubt takes the number away, unless there is a reason for that already.
 func (f *fact) doubt(why Unknown) {
 	if f.unknown == "" || f.unknown == Moved {
@@ -200,6 +204,9 @@ func (v *view) markReplaced() {
 			case parent == nil || parent.end == child.end:
 			case parent.end > child.end && parent.kind == payload.Unreadable:
 				child.doubt(Unreadable)
+			case parent.isEmptyPayload() && parent.isAfter(child):
+				child.doubt(Empty)
+				parent.isHidden = true
 			case parent.kind != payload.Unreadable && parent.isAfter(child):
 				child.doubt(Replaced)
 			default:

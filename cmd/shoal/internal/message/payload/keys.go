@@ -47,6 +47,8 @@ type source struct {
 	timePath int
 	// aheadUs is that time if it is after the arrival, and otherwise 0.
 	aheadUs uint64
+	// statedUs is the time as the payload has it, however implausible.
+	statedUs float64
 	// hasBadTime: the member that Keys name cannot be read as a time.
 	hasBadTime bool
 }
@@ -65,6 +67,14 @@ func (c *context) TimeUs() uint64 {
 		return 0
 	}
 	return c.source.timeUs
+}
+
+// IgnoredLead is how far the time that Keys name lies after TimeUs. It is about 0 unless the arrival counts in its place.
+func (c *context) IgnoredLead() (seconds float64) {
+	if c.source == nil {
+		return 0
+	}
+	return (c.source.statedUs - float64(c.source.timeUs)) / 1e6
 }
 
 // HasBadTime reports whether Keys name a time that cannot be read.
@@ -122,6 +132,7 @@ func (r *Reader) withKeys(n node, c context, it *item) context {
 			continue
 		}
 		if isNew, s.hasBadTime = true, err != nil; err == nil {
+			s.statedUs = us
 			sentUs := cmp.Or(plausible(us, r.ArrivalUs), r.ArrivalUs)
 			if s.timeUs, s.aheadUs, s.timePath, c.at = min(sentUs, r.ArrivalUs), 0, i, us; sentUs > r.ArrivalUs {
 				s.aheadUs = sentUs

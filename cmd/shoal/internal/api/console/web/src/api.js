@@ -59,7 +59,9 @@ async function send(method, path, params, { body, signal } = {}) {
   }
   proxyLogout = answer.headers.get("Shoal-Logout-Path") ?? proxyLogout;
   if (answer.ok) return JSON.parse(text);
-  throw new Problem(answer.status, detail(text) ?? `${answer.status} ${answer.statusText}`);
+  if (answer.status === 401 && !path.endsWith("/login")) dispatchEvent(new Event("refused"));
+  const status = `${answer.status} ${answer.statusText}`.trim();
+  throw new Problem(answer.status, detail(text) ?? (answer.status >= 502 ? `the proxy reaches no node (${status})` : status));
 }
 
 // detail returns what is wrong, if the API says so: something else may have answered.

@@ -3,7 +3,7 @@ import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Compare, maxCompared } from "./compare.tsx";
 import { shown } from "./decode.ts";
-import { FieldChart, type Source } from "./field_chart.tsx";
+import { FieldChart, maxLines, type Source } from "./field_chart.tsx";
 import { fullName, isAlias, measured } from "./fields.ts";
 import { FormDialog, Input, type Values } from "./form.tsx";
 import { list, seconds } from "./format.js";
@@ -11,28 +11,46 @@ import { AddHistory } from "./histories.tsx";
 import type { Poll, RouteParams } from "./hooks.js";
 import { chartsOf, listOf } from "./links.ts";
 import { type Message, useMessages } from "./messages.ts";
-import type { HistoryPage } from "./model.ts";
+import type { History, HistoryPage, ReadingRow } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { Notice, Stale } from "./parts.jsx";
-import { hasTime, keeping, newestOf, oldestOf, useHistories } from "./past.ts";
+import { hasKey, keeping, newestOf, oldestOf, useHistories } from "./past.ts";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
 import { useReadings } from "./reading_poll.ts";
+import { maxRows } from "./reading_view.ts";
 import { may } from "./role.ts";
 import { ExportSamples } from "./samples.tsx";
 
 const maxChoices = 200;
 const maxCharts = 8;
 
+const isKeyed = (histories: History[], topic: string, key: "device" | "time"): boolean => keeping(histories, topic).some((h) => hasKey(h, topic, key));
+
 // useNumericFields returns the fields that have had a number in the messages: a device may send only what has changed. A
-// history may have the birth of Sparkplug B that they lack, and then its names replace their aliases.
-function useNumericFields(topic: string, messages: Message[], isStored: boolean): string[] {
+// history may name them otherwise, by its keys or by a birth of Sparkplug B that the messages lack. Then its rows count.
+function useNumericFields(topic: string, messages: Message[], histories: History[]): { figures: string[]; rows: ReadingRow[] } {
   const readings = useMemo(() => messages.flatMap((m) => m.readings.items ?? []), [messages]);
-  const lacksBirth = isStored && readings.some((r) => isAlias(r.field));
-  const { data } = useReadings(lacksBirth ? { filter: topic, limit: 1 } : undefined, 5000);
+  const hasKeys = isKeyed(histories, topic, "device") || isKeyed(histories, topic, "time");
+  const lacksBirth = keeping(histories, topic).length > 0 && readings.some((r) => isAlias(r.field));
+  const { data } = useReadings(hasKeys || lacksBirth ? { filter: topic, order: "age", limit: maxLines } : undefined, 3000);
   return useMemo(() => {
-    const all = [...readings.filter((r) => !lacksBirth || !isAlias(r.field)), ...data?.items[0]?.values ?? []];
-    return [...new Set(all.filter((r) => r.number !== undefined && !r.repeat).map((r) => r.field))];
-  }, [readings, lacksBirth, data]);
+    const rows = data?.items ?? [];
+    const live = lacksBirth ? readings.filter((r) => !isAlias(r.field)) : hasKeys ? [] : readings;
+    const all = [...live, ...rows.flatMap((r) => r.values)];
+    return { figures: [...new Set(all.filter((r) => r.number !== undefined && !r.repeat).map((r) => r.field))], rows };
+  }, [readings, hasKeys, lacksBirth, data]);
+}
+
+// lastSampled returns the time at which a chart has the newest value of a field.
+function lastSampled(rows: ReadingRow[], field: string): number | undefined {
+  const times = rows.flatMap((r) => r.values.filter((v) => v.field === field).map((v) => Date.parse(v.sample_time ?? v.time ?? r.time)));
+  return times.length > 0 ? Math.max(...times) : undefined;
+}
+
+// storedRange covers an hour, and the last value if that has a greater age. It is shorter if the histories are young, unless
+// samples can be older than their messages.
+function storedRange(read: History[], hasTime: boolean, now: number, age = 0): Range {
+  return { span: covering(Math.min(hasTime ? Infinity : now - Math.min(...read.map(oldestOf)), Math.max(hour, 2 * age))) };
 }
 
 interface Props {
@@ -52,12 +70,12 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   const [dialog, setDialog] = useState<"range" | "compare">();
   const [followed, setFollowed] = useState(new Map<string, Message[]>());
   const all = histories.data?.items ?? [];
-  const figures = useNumericFields(topic, messages, keeping(all, topic).length > 0);
+  const { figures, rows } = useNumericFields(topic, messages, all);
 
   // The first message with a number decides what is shown until the user chooses.
   const first = useRef<{ field: string; age: number }>(undefined);
   const field = first.current ? undefined : measured(figures)[0];
-  if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - current.time };
+  if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - (lastSampled(rows, field) ?? current.time) };
   const fields = (chartsOf(params, topic.startsWith("spBv1.0/")) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
   const change = (other: RouteParams): void => set({ charts: JSON.stringify(fields), fields: "", ...other });
   const choices = [...new Set([...figures.slice(0, maxChoices), ...fields])];
@@ -69,7 +87,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   const read = sources.flatMap((s) => (s.history ? [s.history] : []));
   const now = Math.max(clock, ...read.map(newestOf), ...sources.map((s) => s.live.at(-1)?.time ?? 0));
   const chosen = rangeOf(params);
-  const automatic = read.length > 0 ? { span: covering(Math.min(now - Math.min(...read.map(oldestOf)), Math.max(hour, 2 * (first.current?.age ?? 0)))) } : liveRange(sources, now);
+  const automatic = read.length > 0 ? storedRange(read, isKeyed(all, topic, "time"), now, first.current?.age) : liveRange(sources, now);
   const range = chosen ?? automatic;
   const to = range.end ?? now;
   const setRange = (r?: Range): void => change(paramsOf(r));
@@ -120,21 +138,20 @@ interface StoredProps extends Pick<Props, "topic" | "now" | "params" | "set"> {
   field: string;
   unit?: string;
   bounds?: Bounds;
-  // lastAt is the time of the topic's last message, if that is known.
-  lastAt?: number;
   title: ComponentChildren;
 }
 
 // StoredChart is the chart of one field that a history has.
-export function StoredChart({ topic, device, field, unit, bounds, lastAt, now: clock, params, set, title }: StoredProps): VNode {
+export function StoredChart({ topic, device, field, unit, bounds, now: clock, params, set, title }: StoredProps): VNode {
   const histories = useHistories();
   const [isAsking, setAsking] = useState(false);
-  const last = useRef<number>(undefined); // the row may leave the screen
-  last.current = lastAt ?? last.current;
-  const history = keeping(histories.data?.items ?? [], topic)[0];
+  const all = histories.data?.items ?? [];
+  const history = keeping(all, topic)[0];
   const now = Math.max(clock, history ? newestOf(history) : 0);
   const chosen = rangeOf(params);
-  const range = chosen ?? { span: covering(Math.min(history && !hasTime(history, topic) ? now - oldestOf(history) : Infinity, Math.max(hour, 2 * (now - (last.current ?? now))))) };
+  const latest = useReadings(chosen ? undefined : { filter: topic, field: [field], order: "age", limit: device ? maxRows : maxLines }, 10_000);
+  const last = lastSampled(latest.data?.items.filter((r) => !device || r.device === device) ?? [], field);
+  const range = chosen ?? storedRange(history ? [history] : [], !history || isKeyed(all, topic, "time"), now, now - (last ?? now));
   const to = range.end ?? now;
   const setRange = (r?: Range): void => set(paramsOf(r));
   return (

@@ -11,7 +11,7 @@ import { Field, Notice } from "./parts.jsx";
 
 const fileKeys = ["url-file", "password-file", "secret-file", "headers-file", "ca", "cert", "key"];
 
-const targets = { postgres: "PostgreSQL", kafka: "Kafka", http: "HTTP", yaml: "Any, with all settings as YAML" };
+const targets = { postgres: "PostgreSQL", kafka: "Kafka", http: "HTTP", mqtt: "MQTT broker (bridge)", yaml: "Any, with all settings as YAML" };
 
 const bridgeExample = `mqtt:
   url: mqtts://cloud.example.org
@@ -47,6 +47,11 @@ function draftOf(v: Values): ConnectorDraft {
       return { name, yaml: JSON.stringify({ topics, kafka: { brokers: v.list("brokers", ","), topic: v.text("kafka-topic").trim() || name } }) };
     case "http":
       return { name, files, yaml: JSON.stringify({ topics, http: {} }) };
+    case "mqtt": {
+      const rules = (filters: string[]): object[] | undefined => (filters.length > 0 ? filters.map((topic) => ({ topic })) : undefined);
+      const mqtt = { url: v.text("broker").trim(), username: v.optional("username"), out: rules(topics), in: rules(v.list("in", "\n")) };
+      return { name, files: v.text("password") ? { "password-file": v.text("password") } : {}, yaml: JSON.stringify({ mqtt }) };
+    }
   }
   return { name, yaml: v.text("yaml"), files: Object.fromEntries(fileKeys.filter((key) => v.text(key).trim()).map((key) => [key, v.text(key)])) };
 }
@@ -95,7 +100,15 @@ export function AddConnector({ close }: { close: () => void }): VNode {
           {Object.entries(targets).map(([value, text]) => <option key={value} value={value}>{text}</option>)}
         </select>
       </Field>
-      {target === "yaml" ? <Keys /> : <Lines label="Topic Filters, one on each line" name="topics" placeholder="plant/#" required />}
+      {target === "yaml" && <Keys />}
+      {target !== "yaml" && target !== "mqtt" && <Lines label="Topic Filters, one on each line" name="topics" placeholder="plant/#" required />}
+      {target === "mqtt" && <>
+        <Input label="URL" name="broker" placeholder="mqtts://cloud.example.org" required wide />
+        <Input label="User" name="username" />
+        <Input label="Password" name="password" type="password" autocomplete="new-password" />
+        <Lines label="Topic Filters to send, one on each line" name="topics" placeholder="plant/#" />
+        <Lines label="Topic Filters to receive, one on each line" name="in" placeholder="commands/#" />
+      </>}
       {target === "postgres" && <>
         <Input label="URL" name="url" placeholder="postgres://user:password@host/database" required wide />
         <Input label="Table" name="table" placeholder="the name of the connector" wide />

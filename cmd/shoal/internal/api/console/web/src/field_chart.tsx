@@ -35,7 +35,7 @@ function labelsOf(topics: string[]): string[] {
 
 // colours is the number of those for series in style.css.
 const colours = 12;
-const maxLines = 4 * colours;
+export const maxLines = 4 * colours;
 
 // rowsOf returns the rows of a topic that have points, or else the one that is asked for.
 function rowsOf(points: Map<string, Point[]>, topic: string, device: string): string[] {

@@ -35,6 +35,13 @@ export function measured(fields: string[]): string[] {
 // rowName is that of the commands and of Prometheus. No topic has a #.
 export const rowName = ({ topic, device }: { topic: string; device?: string }): string => (device ? `${topic}#${device}` : topic);
 
+// nameInRow returns the name that a topic's field has if the first levels of topics make the rows. It follows joinField of the nodes.
+export function nameInRow(topic: string, field: string, levels: number): string {
+  const isGrouped = levels > 0 && !/(^|\/)spBv1\.0\//.test(topic);
+  const prefix = isGrouped ? topic.split("/").slice(levels).join("/").replace(/[.[\]\\]/g, "\\$&") : "";
+  return prefix && field && !field.startsWith("[") ? `${prefix}.${field}` : prefix + field;
+}
+
 // fieldsOf leaves out the positions in batches, such as 0.temp beside temp.
 export const fieldsOf = (rows: ReadingRow[]): string[] => [...new Set(rows.flatMap((r) => r.values.filter((v) => !v.repeat).map((v) => v.field)))];
 

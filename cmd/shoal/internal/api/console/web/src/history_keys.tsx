@@ -5,11 +5,12 @@ import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
 import { fullName, rowName, textOf } from "./fields.ts";
 import { FormDialog, Input, messageOf } from "./form.tsx";
-import { count, plural } from "./format.js";
+import { count, plural, seconds } from "./format.js";
 import { usePoll } from "./hooks.js";
-import type { History, HistoryMember, HistoryPreview, HistoryTopicKeys } from "./model.ts";
+import type { History, HistoryMember, HistoryPreview, HistoryPreviewRow, HistoryTopicKeys } from "./model.ts";
 import { FromFile } from "./origin.tsx";
 import { Notice } from "./parts.jsx";
+import { matches } from "./past.ts";
 import { moment } from "./plot.tsx";
 
 type Keys = Omit<HistoryTopicKeys, "filter">;
@@ -21,6 +22,17 @@ export const keysText = ({ device, time, time_format, time_zone }: Keys): string
 function savedKeys(h: History | undefined, filter: string): Required<Keys> {
   const { device = [], time = [], time_format = "", time_zone = "" } = (filter ? h?.for_topics?.find((k) => k.filter === filter) : h) ?? {};
   return { device, time, time_format, time_zone };
+}
+
+// Inherited says what applies to a filter for lack of its own device or time. The node lists the narrowest filters first.
+function Inherited({ history, filter, own }: { history: History; filter: string; own: Required<Keys> }): VNode {
+  const wider = [...history.for_topics?.filter((k) => k.filter !== filter && matches(k.filter, filter)) ?? [], { ...history, filter: "" }];
+  const line = (key: "device" | "time"): VNode | undefined => {
+    const from = own[key].length > 0 ? undefined : wider.find((k) => k[key]);
+    const text = from && keysText(key === "device" ? { device: from.device } : { ...from, device: undefined });
+    return from && <p class="inherited">Inherited from {from.filter ? <bdi class="id">{shown(from.filter)}</bdi> : "the history"}: <b>{shown(text ?? "", 500)}</b>.</p>;
+  };
+  return <>{line("device")}{line("time")}</>;
 }
 
 // partsOf splits a device of several members, such as deviceId+ch.
@@ -54,6 +66,7 @@ export function KeysDialog({ close, ...initial }: { history: string; filter: str
       <Input onKeyDown={previewOnEnter} label="For the topics of this Topic Filter" placeholder="all topics of the history" defaultValue={initial.filter} wide
         onChange={(e) => { setFilter(e.currentTarget.value); setPicked({}); }} />
       <FromFile of={history.data} />
+      {filter && history.data && <Inherited history={history.data} filter={filter} own={keys} />}
       {last?.messages === 0 && <Notice>No recent message matches. The device and the time do not apply to Sparkplug B.</Notice>}
       {last?.payload !== undefined && <>
         <p class="hint">The last payload, on <bdi class="id">{shown(last.topic ?? "")}</bdi>:</p>
@@ -61,7 +74,7 @@ export function KeysDialog({ close, ...initial }: { history: string; filter: str
         <Members members={last.members} keys={keys} pick={pick} />
         <p class="hint">
           Tick several members if only together they name a device. A member with ever new values counts messages, and is no device.
-          {filter && " Without a choice, those of a wider filter or of the history apply."}
+          {last.members.some((m) => m.path.includes(".")) && <> Devices that are the keys of an object, as in <code>{'{"oven-1": {"temp": 60}}'}</code>, cannot be picked: they stay columns of one row.</>}
         </p>
       </>}
       {keys.time.length > 0 && <>
@@ -98,6 +111,12 @@ function Members({ members, keys, pick }: { members: HistoryMember[]; keys: Requ
   );
 }
 
+function Sampled({ row: { bad_time, lead_seconds: lead, sample_time } }: { row: HistoryPreviewRow }): VNode {
+  if (bad_time) return <span class="bad">cannot be read</span>;
+  if (lead) return <span class="bad">{lead > 0 ? `${seconds(lead)} in the future` : "before September 2001"}, so the arrival counts. Check the time format, the zone and the device's clock</span>;
+  return <>{sample_time ? moment(Date.parse(sample_time)) : "at arrival"}</>;
+}
+
 function Rows({ preview: { rows, more, messages, missing }, isOld }: { preview: HistoryPreview; isOld: boolean }): VNode {
   return (
     <>
@@ -110,7 +129,7 @@ function Rows({ preview: { rows, more, messages, missing }, isOld }: { preview: 
             <tr key={rowName(r)}>
               <th scope="row" class="id">{shown(rowName(r))}</th>
               <td class="number">{count(r.messages)}</td>
-              <td>{r.bad_time ? <span class="bad">cannot be read</span> : r.sample_time ? moment(Date.parse(r.sample_time)) : "at arrival"}</td>
+              <td><Sampled row={r} /></td>
               <td><bdi>{r.readings.map((v) => `${fullName(v.field)} ${textOf(v)}`).join(", ")}</bdi></td>
             </tr>
           ))}</tbody>

@@ -99,7 +99,12 @@ async function getSession(signal) {
 }
 
 function Session({ again }) {
-  const { data, error } = usePoll(getSession, 10_000, []);
+  const { data, error, reload } = usePoll(getSession, 10_000, []);
+  // A login that has ended leads to the form at once. The page would show errors until the next poll.
+  useLayoutEffect(() => {
+    addEventListener("refused", reload);
+    return () => removeEventListener("refused", reload);
+  }, []);
   const refusal = useRef(); // it holds while the node does not answer
   if (!error || error.status === 401 || error.status === 403) refusal.current = error;
   if (useCompanyLogin(data?.[0], error)) return <Outside><h1>Shoal</h1><p role="status">Your company login has ended. Going to a new one…</p></Outside>;

@@ -976,6 +976,7 @@ export interface ReadingValue {
     | "reading"
     | "unreadable"
     | "replaced"
+    | "empty"
     | "left_out"
     | "expired"
     | "no_birth"
@@ -1452,6 +1453,7 @@ export interface HistoryPreviewRow {
   device?: string;
   messages: number;
   sample_time?: string;
+  lead_seconds?: number;
   bad_time?: boolean;
   readings: MessageReading[];
 }

@@ -19,13 +19,14 @@ export function useHistories(): Poll<HistoryPage> {
   }, 5000, []);
 }
 
-function matches(filter: string, topic: string): boolean {
+// matches reports whether a filter has a topic, or all topics of another filter.
+export function matches(filter: string, topic: string): boolean {
   if (topic.startsWith("$") && /^[+#]/.test(filter)) return false;
   const [wanted, levels] = [filter.split("/"), topic.split("/")];
   if (wanted[0] === "$+" && topic.startsWith("$")) wanted[0] = "+"; // how a tenant is told that all its topics with $ are kept
   const isOpen = wanted.at(-1) === "#";
   if (isOpen) wanted.pop();
-  return (isOpen ? levels.length >= wanted.length : levels.length === wanted.length) && wanted.every((w, i) => w === "+" || w === levels[i]);
+  return (isOpen ? levels.length >= wanted.length : levels.length === wanted.length) && wanted.every((w, i) => (w === "+" && levels[i] !== "#") || w === levels[i]);
 }
 
 const maxFilterBytes = 1024; // of a query
@@ -43,8 +44,8 @@ export function keeping(histories: History[], topic: string, preferred?: string)
     .sort((a, b) => Number(b.name === preferred) - Number(a.name === preferred) || oldestOf(a) - oldestOf(b));
 }
 
-// hasTime reports whether a history places the samples of a topic by their own time.
-export const hasTime = (h: History, topic: string): boolean => Boolean(h.time ?? h.for_topics?.some((k) => k.time && matches(k.filter, topic)));
+// hasKey reports whether a history tells the devices of a topic apart, or places its samples by their own time.
+export const hasKey = (h: History, topic: string, key: "device" | "time"): boolean => Boolean(h[key] ?? h.for_topics?.some((k) => k[key] && matches(k.filter, topic)));
 
 // Points has the points of each row by their time. A row is a topic, or one of its devices.
 type Points = Map<string, Map<number, Point>>;
@@ -190,7 +191,7 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   latest.current = { topics, from };
   const readers = useMemo(() => [...new Set(topics.map((t) => t.history.name))].map((name) => {
     const own = topics.filter((t) => t.history.name === name);
-    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, own.some((t) => hasTime(t.history, t.topic)));
+    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, own.some((t) => hasKey(t.history, t.topic, "time")));
   }), [JSON.stringify([topics.map(({ topic, history: h }) => [topic, h.name, h.device, h.time, h.time_format, h.time_zone, h.for_topics]), field, device, range])]);
   const [, setPages] = useState(0);
   const { error } = usePoll(async (signal) => {

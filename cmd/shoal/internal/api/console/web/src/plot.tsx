@@ -26,8 +26,8 @@ interface Props {
 const height = 220;
 const minDrag = 8; // pixels
 const maxDots = 40;
-// A line breaks at a pause that is so many times as long as its usual one.
-const gapFactor = 10;
+// A line breaks at a pause that is so many times as long as the usual one between its samples, and between its points.
+const [sampleGaps, pointGaps] = [10, 2];
 
 // An axis has fewer digits than a number can have, which hides the errors of its arithmetic.
 const axisDigits = 15;
@@ -37,7 +37,7 @@ const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? meanD
 
 export const moment = (time: number): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
-// Plot draws each line as its means, in a band from its minima to its maxima.
+// Plot draws each line as its means, in a band from its minima to its maxima. The highest and the lowest sample have a dot.
 export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
@@ -52,7 +52,7 @@ export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
     const axis = axisOf(element);
     const strokes = lines.map((l) => colour(element, l.colour));
     const red = colour(element, "--bad");
-    const edge: uPlot.Series = { width: 0, points: { show: false } };
+    const translucent = (stroke: string, alpha: number): string => stroke.replace(")", `, ${alpha})`);
     const u = new uPlot({
       width: element.clientWidth,
       height,
@@ -65,10 +65,14 @@ export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
         { ...axis, space: 76, size: 28, values: (_u, times, _axis, _space, step) => times.map((t) => mark(t, step)) },
         { ...axis, values: (_, values) => values.map((v) => figure(v, axisDigits)), size: (_, texts: string[] | null) => Math.max(44, ...(texts ?? []).map((t) => 7 * t.length + 16)) },
       ],
-      series: [{}, ...strokes.flatMap((stroke, n): uPlot.Series[] => [
-        { stroke, width: 1.75, points: { show: false, size: 5, fill: stroke, filter: (u, i) => dots(u.data[i] ?? [], latest.current.lines[n]?.points.length ?? 0) } }, edge, edge,
-      ])],
-      bands: strokes.map((stroke, n) => ({ series: [3 * n + 2, 3 * n + 3], fill: stroke.replace(")", ", 0.2)") })),
+      series: [{}, ...strokes.flatMap((stroke, n): uPlot.Series[] => {
+        const dot = { show: false, size: 5, stroke, fill: stroke };
+        const edge = (sign: number): uPlot.Series => (
+          { stroke: translucent(stroke, 0.6), width: 1, points: { ...dot, filter: (u, i) => peak(u.data[i] ?? [], u.data[3 * n + 1] ?? [], sign) } }
+        );
+        return [{ stroke, width: 1.75, points: { ...dot, filter: (u, i) => dots(u.data[i] ?? [], latest.current.lines[n]?.points.length ?? 0) } }, edge(1), edge(-1)];
+      })],
+      bands: strokes.map((stroke, n) => ({ series: [3 * n + 2, 3 * n + 3], fill: translucent(stroke, 0.2) })),
       hooks: { draw: [(own) => drawThresholds(own, thresholds, red)], setCursor: [({ cursor: { left = -1 } }) => setPointed(left < 0 ? undefined : plot.current?.posToVal(left, "x"))] },
     }, data, element);
     onDrag(u, (a, b) => latest.current.zoom(a, b));
@@ -109,24 +113,43 @@ function nearest(points: Point[], time: number, within: number): Point | undefin
   return best;
 }
 
-// columns returns all times, and then mean, maximum and minimum of each line. uPlot draws across undefined, and breaks at null.
+const median = (numbers: number[]): number => numbers.toSorted((a, b) => a - b)[(numbers.length - 1) >> 1] ?? 0;
+
+// silences returns the pauses through which no line may be drawn.
+function silences(points: Point[]): { from: number; to: number }[] {
+  const pauses = points.slice(1).map((p, i) => ({ from: points[i]!.time, to: p.time }));
+  const usual = Math.max(median(pauses.map((p) => p.to - p.from)), 1000);
+  const longest = usual * Math.max(sampleGaps / median(points.map((p) => p.count)), pointGaps);
+  return pauses.filter((p) => p.to - p.from > longest);
+}
+
+// columns returns all times, and then mean, maximum and minimum of each line. uPlot draws across undefined, and at null it
+// leaves out only the part between the neighbouring times. So all times of a silence are null, also those of other lines.
 function columns(lines: Line[]): uPlot.AlignedData {
-  const byTime = lines.map(({ points }) => {
-    const pauses = points.slice(1).map((p, i) => p.time - points[i]!.time);
-    const usual = Math.max(pauses.toSorted((a, b) => a - b)[pauses.length >> 1] ?? 0, 1000);
-    const all = new Map<number, Point | null>(points.map((p) => [p.time, p]));
-    for (const [i, pause] of pauses.entries()) if (pause > gapFactor * usual) all.set(points[i]!.time + pause / 2, null);
-    return all;
-  });
-  const times = [...new Set(byTime.flatMap((all) => [...all.keys()]))].sort((a, b) => a - b);
-  return [times, ...byTime.flatMap((all) => (["mean", "max", "min"] as const).map((key) => times.map((t) => {
-    const p = all.get(t);
-    return p && p[key];
-  })))];
+  const silent = lines.map((l) => silences(l.points));
+  const times = [...new Set([...lines.flatMap((l) => l.points.map((p) => p.time)), ...silent.flat().map((s) => (s.from + s.to) / 2)])].sort((a, b) => a - b);
+  return [times, ...lines.flatMap(({ points }, n) => {
+    const [byTime, begins] = [new Map(points.map((p) => [p.time, p])), new Set(silent[n]!.map((s) => s.from))];
+    let between: null | undefined;
+    const all = times.map((t) => {
+      if (byTime.has(t)) between = begins.has(t) ? null : undefined;
+      return byTime.get(t) ?? between;
+    });
+    return (["mean", "max", "min"] as const).map((key) => all.map((p) => p && p[key]));
+  })];
+}
+
+type Column = ArrayLike<number | null | undefined>;
+
+// peak returns the place of the highest value, or with the sign -1 of the lowest, unless the line of the means goes through it.
+function peak(values: Column, means: Column, sign: number): number[] {
+  const signed = Array.from(values, (v) => (typeof v === "number" ? sign * v : -Infinity));
+  const place = signed.reduce((best, v, i) => (v > signed[best]! ? i : best), 0);
+  return values[place] === means[place] ? [] : [place];
 }
 
 // dots returns the places that get a dot: all if there are few, and otherwise those that no line touches.
-function dots(values: ArrayLike<number | null | undefined>, count: number): number[] {
+function dots(values: Column, count: number): number[] {
   const places = Array.from(values, (_, i) => i).filter((i) => values[i] !== undefined);
   const isNumber = (k: number): boolean => typeof values[places[k] ?? -1] === "number";
   return places.filter((_, k) => isNumber(k) && (count <= maxDots || (!isNumber(k - 1) && !isNumber(k + 1))));

@@ -21,7 +21,8 @@ export const captionOf = ({ bounds, unit }: Column): string => (bounds ? [bounds
 export const reasons: Record<NonNullable<ReadingValue["unknown"]>, string> = {
   reading: "Still reading: the node has not come to this field's last message yet.",
   unreadable: "Unreadable payload: a later message could not be read, and may have had this field.",
-  replaced: "No single value: a later message has another shape here, or is a birth without this metric.",
+  replaced: "No single value: a later message has another shape here. With Sparkplug B, a new birth may lack this metric.",
+  empty: "Empty message: the last one had no payload, as when a retained message is deleted. If the topic is gone for good, exclude it under Rows.",
   left_out: "Left out: this may be one of the fields for which the node had no room.",
   expired: "No longer kept: the last message with this field has left the history. Let the device send all its fields now and then.",
   no_birth: "No birth: the history lacks the birth of Sparkplug B that declares this metric. Ask the edge node for a rebirth.",

@@ -1,14 +1,15 @@
 // The page of readings. The link has all that the viewer chooses, and the node sorts and counts.
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import type { Params } from "./api.js";
 import { StoredChart } from "./charts.tsx";
 import { shown } from "./decode.ts";
-import { fieldsOf, rowName, usualFields } from "./fields.ts";
+import { fieldsOf, nameInRow, rowName, usualFields } from "./fields.ts";
 import { clock, count, plural } from "./format.js";
 import { clusterTime, type Health } from "./health.tsx";
 import { AddHistory } from "./histories.tsx";
 import { KeysDialog } from "./history_keys.tsx";
-import { href, queryIn, type Route, type RouteParams, useFilters } from "./hooks.js";
+import { href, type Poll, queryIn, type Route, type RouteParams, useFilters } from "./hooks.js";
 import { limitsOf, listOf, unitsOf } from "./links.ts";
 import type { ReadingList, ReadingRow } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
@@ -42,6 +43,15 @@ const withoutRepeats = (list: ReadingList, limits: Map<string, Bounds>): Reading
   { ...list, items: list.items.map((r) => ({ ...r, values: r.values.filter((v) => !v.repeat || limits.has(v.field)) })) }
 );
 
+// useRows asks for the chosen columns. If no row has any, as after a change of the filter, it asks for the rows' own fields.
+function useRows(query: Params, fields?: string[]): { poll: Poll<ReadingList | null>; chosenFields?: string[]; isUnfit: boolean } {
+  const chosen = useReadings(query, 2000);
+  const rows = chosen.data?.items ?? [];
+  const isBlank = fields !== undefined && rows.length > 0 && !rows.some((r) => r.values.some((v) => fields.includes(v.field)));
+  const own = useReadings(isBlank ? { ...query, field: undefined } : undefined, 2000);
+  return isBlank && own.data ? { poll: own, isUnfit: true } : { poll: chosen, chosenFields: fields, isUnfit: false };
+}
+
 export function Readings({ route, health }: { route: Route; health: Health }): VNode {
   const { filters: params, set, type } = useFilters(route);
   const topics = selectionOf(params);
@@ -49,9 +59,8 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
   const { stale = usualStale, only, order = "topic", topic, device = "", field = "", title } = params;
   const isWall = Boolean(params.wall);
   const limit = Math.min(Math.max(Math.floor(Number(params.rows)) || firstRows, 1), maxRows);
-  const chosenFields = listOf(params.fields);
   const [limits, units] = [limitsOf(params.limits), unitsOf(params.units)];
-  const poll = useReadings({ ...queryOf(params), only, order, problems_first: isWall || undefined, limit }, 2000);
+  const { poll, chosenFields, isUnfit } = useRows({ ...queryOf(params), only, order, problems_first: isWall || undefined, limit }, listOf(params.fields));
   const present = usePresent(poll, stale);
   const isRefused = poll.error?.status === 400;
   const list = isRefused ? undefined : present.list;
@@ -93,9 +102,10 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
             </div>
           </>}
         </Status>
-        {chart && <Chart chart={chart} rows={rows} limits={limits} units={units} now={clusterTime(health)} params={params} set={set} />}
+        {chart && <Chart chart={chart} limits={limits} units={units} now={clusterTime(health)} params={params} set={set} />}
         {list && <>
           {!isWall && !topics.group_level && !only && <GroupOffer rows={rows} link={(level) => here({ group_level: level, fields: "", order: "" })} />}
+          {isUnfit && <p class="hint unfit">These rows have none of the chosen columns, so the table shows their own fields.</p>}
           <Gaps list={list} />
           <Unmatched list={list} />
           <Skipped list={list} noun={noun} />
@@ -116,7 +126,7 @@ export function Readings({ route, health }: { route: Route; health: Health }): V
               This page shows what histories keep, and {filter ? "none keeps these topics" : "there is none"}. {may("admin") && <button onClick={() => setDialog("history")}>Add a history…</button>}
             </p>
           ))}
-          {!isWall && <AboutView view={params} />}
+          {!isWall && <AboutView view={params} set={set} />}
         </>}
       </div>
       {dialog === "rows" && <RowsDialog view={params} set={set} close={() => setDialog(undefined)} />}
@@ -137,12 +147,16 @@ function useEscape(isOn: boolean, pressed: () => void): void {
 }
 
 // AboutView has the options that the form does not show, and the command for cron.
-function AboutView({ view }: { view: RouteParams }): VNode {
+function AboutView({ view, set }: { view: RouteParams; set: (change: RouteParams) => void }): VNode {
   const sorted = (v: RouteParams): string => queryIn(withoutVisit(v)).split("&").sort().join();
   const isOther = !isEmpty(defaultView()) && sorted(view) !== sorted(defaultView());
   return (
     <>
-      <p class="hint options"><RowOptions view={view} />{isOther && <a href={href("readings", undefined, withoutVisit(defaultView()))}>Back to the default view</a>}</p>
+      <p class="hint options">
+        <RowOptions view={view} />
+        {view.fields && <><button class="quiet" onClick={() => set({ fields: "" })}>Reset the columns</button>{" "}</>}
+        {isOther && <a href={href("readings", undefined, withoutVisit(defaultView()))}>Back to the default view</a>}
+      </p>
       <p class="hint command">
         The same check as a command{(view.search ?? view.client) && `, but not only for this ${view.search ? "search" : "device"}`}: <code>{commandOf(view)}</code>
       </p>
@@ -185,7 +199,6 @@ function Marks({ list, noun, only = "", hasLimits, choose }: { list: ReadingList
 
 interface ChartProps {
   chart: ChartOf;
-  rows: ReadingRow[];
   limits: Map<string, Bounds>;
   units: Map<string, string>;
   now: number;
@@ -193,16 +206,22 @@ interface ChartProps {
   set: (change: RouteParams) => void;
 }
 
-function Chart({ chart, rows, limits, units, now, params, set }: ChartProps): VNode {
+function Chart({ chart, limits, units, now, params, set }: ChartProps): VNode {
   const { topic, device, field } = chart;
-  const [row, value] = rows.flatMap((r) => r.values.filter((v) => isSameChart(chartOf(r, v), chart)).map((v) => [r, v] as const))[0] ?? [];
-  const name = rows.flatMap((r) => r.values.filter((v) => isSameChart({ ...chartOf(r, v), device }, chart)))[0]?.field ?? field; // in its row, of any device
+  const name = nameInRow(topic, field, Number(params.group_level));
   const box = useRef<HTMLElement>(null);
-  useLayoutEffect(() => box.current?.scrollIntoView({ block: "nearest" }), [topic, device, field]);
+  // The chart is above the table, where Tab would not lead. So it takes the focus, and gives it back when it closes.
+  const opener = useRef<Element>(null);
+  useLayoutEffect(() => {
+    if (!box.current?.contains(document.activeElement) && document.activeElement !== document.body) opener.current = document.activeElement;
+    box.current?.focus({ preventScroll: true });
+    box.current?.scrollIntoView({ block: "nearest" });
+  }, [topic, device, field]);
+  useLayoutEffect(() => () => void (opener.current instanceof HTMLElement && opener.current.focus({ preventScroll: true })), []);
   const title = <><h2><bdi>{shown(rowName(chart), 1000)}</bdi></h2>{device && <button onClick={() => set({ device: "" })}>All devices</button>}<button class="close" onClick={() => set({ topic: "", device: "", field: "", range: "", from: "", to: "" })}>Close the chart</button></>;
   return (
-    <section ref={box} class="reading-chart" aria-label="Chart">
-      <StoredChart key={rowName(chart)} topic={topic} device={device} field={field} unit={units.get(name)} bounds={limits.get(name)} lastAt={row && Date.parse(value?.time ?? row.time)} now={now} params={params} set={set} title={title} />
+    <section ref={box} class="reading-chart" aria-label="Chart" tabIndex={-1}>
+      <StoredChart key={rowName(chart)} topic={topic} device={device} field={field} unit={units.get(name)} bounds={limits.get(name)} now={now} params={params} set={set} title={title} />
     </section>
   );
 }
