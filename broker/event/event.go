@@ -38,7 +38,7 @@ type Event struct {
 	PacketID uint16 `json:"packet_id,omitempty"`
 	// Shard is the shard that did it, such as "shard-1".
 	Shard string `json:"shard,omitempty"`
-	// Target is the node to which a message was forwarded.
+	// Target is the node to which a message was forwarded, or that went down.
 	Target string `json:"target,omitempty"`
 	// Reason says in words why or how it happened. Events that are kept have a fixed text for
 	// each reason: a number in the text would keep repeats from being merged (see Count). Programs may

@@ -17,6 +17,7 @@ const (
 	LostExpired   = "its Message Expiry Interval had passed"
 	LostRefused   = "the client answered it with an error"
 	LostOvertaken = "the history had removed them before the client read them"
+	LostCut       = "an operator has cut the queue, or erased them"
 	LostDetached  = LostQoS0 + "the subscriber was not connected any more"
 	// LostQoS0 begins the reasons for which a message of QoS 0 is lost in the cluster.
 	LostQoS0 = "QoS 0, and "
@@ -55,4 +56,6 @@ const (
 	NoSuchHistory = "there is no history of that name, so this is an ordinary filter"
 	// ClientDisconnected is the reason of a Disconnect after the client has sent DISCONNECT.
 	ClientDisconnected = "client disconnected"
+	// NodeWentDown is the reason of a Disconnect that the client's node could not record. The leader of its shard does, with that node as Target.
+	NodeWentDown = "its node went down"
 )

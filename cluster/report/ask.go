@@ -99,8 +99,11 @@ func nodesOf(v *routing.View) (list []directory.Node) {
 // version does not know the request.
 func askError(node, what string, err error) error {
 	if s, ok := status.FromError(err); ok {
-		if s.Code() == codes.Unimplemented {
+		switch s.Code() {
+		case codes.Unimplemented:
 			return fmt.Errorf("node %s %w", node, ErrTooOld)
+		case codes.Unavailable, codes.DeadlineExceeded, codes.Canceled: // gRPC's own words would be about sockets
+			return fmt.Errorf("node %s does not answer", node)
 		}
 		err = errors.New(s.Message())
 	}

@@ -23,7 +23,7 @@ func TestAsk(t *testing.T) {
 			{"this node does not know it", "a", "weather", false, false, "", ErrUnknownQuestion.Error()},
 			{"another node", "b", "time", false, false, "now, please", ""},
 			{"an old node", "b", "time", true, false, "", "node b " + ErrTooOld.Error()},
-			{"a silent node", "b", "time", false, true, "", "ask node b for its time: the network is down"},
+			{"a silent node", "b", "time", false, true, "", "node b does not answer"},
 			{"no node", "x", "time", false, false, "", `node "x": ` + ErrNoNode.Error()},
 		} {
 			x.b.set(tc.old, tc.silent)

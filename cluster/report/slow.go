@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
@@ -12,8 +13,9 @@ import (
 
 // slowReasons describes what has kept others waiting for longer than slowThreshold, as this node sees
 // it: its disk, leaders that have not answered it, and, for groups that it leads, replicas and nodes
-// that are late.
+// that are late. A node that is down comes first, because it is the cause of what follows.
 func (n *Reporter) slowReasons() (list []string) {
+	silentIn, shortestSilence := map[string][]string{}, map[string]time.Duration{} // by node
 	say := func(d time.Duration, format string, args ...any) {
 		if d > slowThreshold {
 			list = append(list, fmt.Sprintf(format, append(args, d.Round(100*time.Millisecond))...))
@@ -40,13 +42,18 @@ func (n *Reporter) slowReasons() (list []string) {
 			continue
 		}
 		g.Followers(func(node string, lag uint64, silent time.Duration) {
-			switch {
-			case silent == math.MaxInt64:
-				list = append(list, fmt.Sprintf("%s: replica %s has not answered this leader yet", g.Name(), node))
-			default:
-				say(silent, "%s: replica %s has not answered for %v", g.Name(), node)
+			if silent > slowThreshold {
+				silentIn[node], shortestSilence[node] = append(silentIn[node], g.Name()), min(silent, cmp.Or(shortestSilence[node], silent))
 			}
 		})
+	}
+	for node, groups := range silentIn {
+		slices.Sort(groups)
+		if names := strings.Join(groups, ", "); shortestSilence[node] == math.MaxInt64 {
+			list = append(list, fmt.Sprintf("%s: replica %s has not answered this leader yet", names, node))
+		} else {
+			say(shortestSilence[node], "%s: replica %s has not answered for %v", names, node)
+		}
 	}
 	if p := n.links.Process(); p != nil {
 		for _, s := range p.Backlog() {
@@ -56,5 +63,11 @@ func (n *Reporter) slowReasons() (list []string) {
 		}
 	}
 	slices.Sort(list)
-	return list
+	var causes []string
+	for _, x := range nodesOf(n.view) {
+		if !x.Up && silentIn[x.Info.Node] != nil {
+			causes = append(causes, "node "+x.Info.Node+" is down")
+		}
+	}
+	return append(causes, list...)
 }

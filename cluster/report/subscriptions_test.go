@@ -158,7 +158,7 @@ func TestSessionDetails(t *testing.T) {
 			{"gone", false, false, nil, "the connection is beginning or ending", 0},
 			{"connected", false, false, &shoalpb.ClientInfo{Client: "there", Subscriptions: []*shoalpb.Subscription{{Filter: "f"}}}, "", 1},
 			{"an old node", true, false, nil, "node b " + ErrTooOld.Error(), 0},
-			{"a silent node", false, true, nil, "ask node b about its clients: the network is down", 0},
+			{"a silent node", false, true, nil, "node b does not answer", 0},
 		} {
 			x.b.set(tc.old, tc.silent)
 			x.b.clients = map[string]*shoalpb.ClientInfo{"there": tc.about}

@@ -3,6 +3,7 @@ package leader
 import (
 	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/drops"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
@@ -39,11 +40,19 @@ func (l *Lead) recordAppends(list []shard.Lost) {
 	}
 }
 
-// recordLosses records the sessions that have ended, and the messages that sessions have lost.
+// recordLosses records the sessions that have ended, the connections of dead nodes, and the messages that sessions have lost.
 func (l *Lead) recordLosses(eff *shard.Effects) {
 	events, replica := l.shard.config.Events, l.shard.replica
 	for _, x := range eff.Ended {
 		events.Note(event.Event{Kind: event.End, Client: x.Client, Shard: replica.Name(), Reason: x.Why})
+	}
+	for _, x := range eff.Fenced {
+		if !session.IsConnector(x.Client) {
+			events.Note(event.Event{Kind: event.Disconnect, Client: x.Client, Shard: replica.Name(), Target: x.Node, Reason: event.NodeWentDown})
+		}
+	}
+	for _, x := range eff.Cut {
+		events.Note(event.Event{Kind: event.Drop, Client: x.Client, Shard: replica.Name(), Reason: event.LostCut, Count: uint64(1 + x.More)})
 	}
 	l.noteFirstLoss(eff.Lost)
 	for _, x := range eff.Lost {

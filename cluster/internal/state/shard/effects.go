@@ -38,6 +38,10 @@ type Effects struct {
 	LeftShares []string
 	// Lost are messages that were lost because a queue was full.
 	Lost []Lost
+	// Cut counts what operators have deleted from queues. It names no message.
+	Cut []Lost
+	// Fenced are the connections that have ended with the process of their node.
+	Fenced []Fenced
 	// Stored are the messages that were added to queues, if the owner has set TellStored. Why is empty.
 	Stored     []Lost
 	TellStored bool
@@ -134,6 +138,9 @@ type Superseded struct {
 	Conn   uint64
 }
 
+// Fenced names a client, and the dead node to which it was connected.
+type Fenced struct{ Client, Node string }
+
 // Ended is a durable session that has ended. Why says in words what ended it.
 type Ended struct{ Client, Why string }
 
@@ -168,7 +175,7 @@ func (e *Effects) Reset() {
 	e.Ready = truncate(e.Ready)
 	e.Volatile, e.Waited = truncate(e.Volatile), false
 	e.VolatileLost, e.Detached = truncate(e.VolatileLost), truncate(e.Detached)
-	e.Completed = truncate(e.Completed)
+	e.Completed, e.Cut, e.Fenced = truncate(e.Completed), truncate(e.Cut), truncate(e.Fenced)
 	e.Recorded = truncate(e.Recorded)
 	e.Superseded = truncate(e.Superseded)
 	e.Replayed = truncate(e.Replayed)

@@ -135,6 +135,9 @@ func (m *machine) fenceSession(s *session) {
 
 // endFencedOwner detaches s from its fenced owner. The caller has touched s.
 func (m *machine) endFencedOwner(s *session) {
+	if m.eff != nil {
+		m.eff.Fenced = append(m.eff.Fenced, Fenced{s.client, s.owner.node})
+	}
 	m.detach(s, detachedByFence)
 	m.publishUndelayedWill(s)
 	m.notifyOwnersChanged(s)

@@ -83,6 +83,9 @@ func (m *machine) lose(client string, l backlog.Loss) {
 			m.eff.Lost = append(m.eff.Lost, Lost{Client: client, Why: overflowTexts[reason], Message: l.Message, Limit: l.Limit, More: int(l.Count - 1)})
 		}
 	}
+	if reason == loss.Cut && m.eff != nil {
+		m.eff.Cut = append(m.eff.Cut, Lost{Client: client, More: int(l.Count - 1)})
+	}
 	// Nobody has to act if an operator has discarded them, or if their transient sessions have died with a node.
 	if l.Reason != loss.Discarded && l.Reason != loss.NodeDead {
 		m.noteRecentLoss(client, cause, l.Count)
