@@ -91,7 +91,7 @@ var endpoints = slices.Concat(reportEndpoints(), loginEndpoints, userEndpoints, 
 	post("/api/v1/queue/skip", skipMissing).withTenant(),
 	post("/api/v1/queue/skip-oldest", skipOldest).withTenant(),
 	post("/api/v1/erase", erase),
-	get("/api/v1/explain", explanation, "client", "topic", "at").forTenants(),
+	get("/api/v1/explain", explanation, "client", "topic", "at", "time_zone").forTenants(),
 	get("/api/v1/subscriptions", subscriptions, paged("client", "prefix", "filter_prefix")...).forTenants(),
 	readingMetricsEndpoint.forTenants(),
 	tenantMetricsEndpoint,
@@ -298,7 +298,7 @@ func writeError(w http.ResponseWriter, to Token, err error) {
 	case to.namespace != nil:
 		writeProblem(w, errUnavailable.Error(), http.StatusServiceUnavailable)
 	default:
-		writeProblem(w, withoutRPC(err.Error()), http.StatusServiceUnavailable)
+		writeProblem(w, peerquery.WithoutRPC(err.Error()), http.StatusServiceUnavailable)
 	}
 }
 

@@ -76,5 +76,5 @@ func explanation(r *request) (*explain.Explanation, error) {
 	if r.query.Client == "" && r.query.Topic == "" {
 		return nil, &Refusal{http.StatusBadRequest, "a parameter is missing: want client, topic or both"}
 	}
-	return r.backend.Nodes.Explain(r.Context(), peerquery.Subject{Client: r.query.Client, Topic: r.query.Topic, At: r.query.At, AskedByTenant: r.token.namespace != nil})
+	return r.backend.Nodes.Explain(r.Context(), peerquery.Subject{Client: r.query.Client, Topic: r.query.Topic, At: r.query.At, Zone: r.query.zone, AskedByTenant: r.token.namespace != nil})
 }

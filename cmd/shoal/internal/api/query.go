@@ -78,7 +78,7 @@ type Query struct {
 	Field        string
 	Interval     time.Duration
 	device       string
-	// asCSV asks for samples as CSV, and zone for their local times.
+	// asCSV asks for samples as CSV, and zone for local times there and in an explanation.
 	asCSV bool
 	zone  *time.Location
 

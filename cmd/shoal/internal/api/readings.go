@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/peerquery"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/readings"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 )
@@ -39,7 +40,7 @@ func listReadings(r *request) (readings.List, error) {
 	l, err := r.backend.Readings.List(r.Context(), query)
 	describeRows(l.Items, r.backend.Devices)
 	for i, p := range l.Problems {
-		l.Problems[i] = withoutRPC(p)
+		l.Problems[i] = peerquery.WithoutRPC(p)
 	}
 	if len(l.Items) > 0 {
 		r.logRead(err, "topic", access.Logged(q.Filter), "client", access.Logged(q.Client))

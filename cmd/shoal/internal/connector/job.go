@@ -43,6 +43,8 @@ type job struct {
 	received, stale, uncertain atomic.Uint64
 	// stepped is when a target.Stepper last delivered a part of a batch; nil for never.
 	stepped atomic.Pointer[time.Time]
+	// awaited is since when the target owes an answer; nil if it owes none.
+	awaited atomic.Pointer[time.Time]
 	// predecessorStopped is nil for never: see Session.PredecessorStopped.
 	predecessorStopped atomic.Pointer[time.Time]
 
@@ -69,9 +71,11 @@ type job struct {
 
 // progress is what a job is doing.
 type progress struct {
-	// State is Running, Retrying, Paused or Waiting. Reason is set for Retrying and Waiting.
+	// State is Running, Retrying, Paused or Waiting. Reason is set for Retrying and Waiting, and with SilentSince.
 	State  string `json:"state"`
 	Reason string `json:"reason,omitempty"`
+	// SilentSince is set while the job is Running, and its target has owed an answer for silenceTime.
+	SilentSince time.Time `json:"silent_since,omitzero"`
 	// LastError is the last failure of the other system on this node, also if that is over.
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
@@ -316,7 +320,7 @@ func (j *job) currentProgress() progress {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	p := j.progress
-	if j.session != nil {
+	if j.addSilence(&p); j.session != nil {
 		p.Notices = slices.Concat(j.lagNotices, j.historyNotices, p.Notices)
 	}
 	return p

@@ -65,7 +65,8 @@ func (m *Manager) Collect(ch chan<- prometheus.Metric) {
 	up := map[string]bool{} // of the connectors that this node reports
 	isUp := map[string]bool{}
 	for _, j := range m.currentJobs() {
-		state := j.currentProgress().State
+		p := j.currentProgress()
+		state := p.shownState()
 		isUp[j.Name] = state == Running || state == Paused
 		ch <- prometheus.MustNewConstMetric(descWritten, prometheus.CounterValue, float64(j.written.Load()), j.Name)
 		ch <- prometheus.MustNewConstMetric(descRejected, prometheus.CounterValue, float64(j.rejected.Load()), j.Name)

@@ -23,7 +23,7 @@ const (
 	Retrying = "retrying"
 	// Paused: an operator has stopped the writing.
 	Paused = "paused"
-	// Waiting: the cluster cannot run it at the moment.
+	// Waiting: the cluster cannot run it at the moment, or its target does not answer.
 	Waiting = "waiting"
 	// Stalled: the node that leads its shard lacks its definition, and others have it or do not answer.
 	Stalled = "stalled"
@@ -36,11 +36,13 @@ type Status struct {
 	Name string `json:"name"`
 	// Kind is the key of its target in the configuration. It is missing if no node has the definition.
 	Kind string `json:"kind,omitempty"`
-	// retrying: the target is away or refuses. waiting: the cluster cannot run it now. stalled: the node that leads its shard
-	// lacks the definition. orphaned: all nodes do.
+	// retrying: the target is away or refuses. waiting: the cluster cannot run it now, or the target does not answer. stalled: the
+	// node that leads its shard lacks the definition. orphaned: all nodes do.
 	State string `json:"state" jsonschema:"enum=running,enum=retrying,enum=paused,enum=waiting,enum=stalled,enum=orphaned"`
 	// Reason says why it is neither running nor paused.
 	Reason string `json:"reason,omitempty"`
+	// WaitingSince is since when its target owes an answer. It is present only if that is why it is waiting.
+	WaitingSince time.Time `json:"waiting_since,omitzero"`
 	// Node is the node that leads its shard, and so runs it.
 	Node string `json:"node,omitempty"`
 	// Topics are the Topic Filters in force.
@@ -241,7 +243,7 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 	case r.State == Paused: // it was resumed just now
 		s.Reason = notStarted
 	default:
-		s.State, s.Reason = r.State, r.Reason
+		s.State, s.Reason, s.WaitingSince = r.shownState(), r.Reason, r.SilentSince
 	}
 	return s
 }

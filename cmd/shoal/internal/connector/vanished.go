@@ -22,7 +22,7 @@ func (p *pump) open(ctx context.Context) (w target.Writer, err error) {
 	if r, ok := p.target.(target.Reopener); ok && s.written > 0 && s.files == s.job.checkedFiles { // other files may name a new target
 		open = r.Reopen
 	}
-	err = within(ctx, openTimeout, func(ctx context.Context) (err error) {
+	err = p.call(ctx, openTimeout, func(ctx context.Context) (err error) {
 		w, err = open(ctx, s.Source)
 		return err
 	})

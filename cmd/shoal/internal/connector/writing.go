@@ -158,7 +158,7 @@ func (p *pump) ping(ctx context.Context, w target.Writer) error {
 	if pinger, ok := w.(target.Pinger); ok {
 		test = pinger.Ping
 	}
-	err := within(ctx, pingTimeout, test)
+	err := p.call(ctx, pingTimeout, test)
 	if err == nil {
 		p.backoff = 0
 	}
@@ -228,7 +228,7 @@ func (p *pump) write(ctx context.Context, w target.Writer, entries []session.Del
 	}
 	attempt, cancel := s.untilSkip(ctx)
 	defer cancel(nil)
-	err := within(attempt, writeTimeout+target.TransferTime(target.Expansion*bytes), func(ctx context.Context) error { return w.Write(ctx, p.batch) })
+	err := p.call(attempt, writeTimeout+target.TransferTime(target.Expansion*bytes), func(ctx context.Context) error { return w.Write(ctx, p.batch) })
 	clear(p.batch)
 	var rejections target.Rejections
 	if errors.As(err, &rejections) {

@@ -66,6 +66,11 @@ type Device struct {
 	RefusedReason string `json:"refused_reason,omitempty"`
 }
 
+// HasLostNode reports whether the latest connection is over, and its node has not recorded why.
+func (d *Device) HasLostNode() bool {
+	return d.State == Offline && d.Client != "" && d.ConnectedAt != nil && d.LastSeen != nil && d.EndReason == ""
+}
+
 // Moment is a time, with its age by the clock of the node that answers.
 type Moment struct {
 	Time       time.Time `json:"time"`

@@ -29,6 +29,8 @@ type Query struct {
 	SilentFor                  time.Duration
 	Cursor                     string
 	Limit                      int
+	// LostNode selects the clients of which Device.HasLostNode is true.
+	LostNode bool
 	// Count asks for Page.Count in place of items.
 	Count bool
 	// Namespace, unless it is nil, selects the clients and users of a tenant. The query and the page have its names.
@@ -69,6 +71,7 @@ func (q *Query) matches(w *row, now int64) bool {
 		q.Node != "" && q.Node != cmp.Or(w.connectedTo, c.node),
 		q.Connected && !isConnected,
 		q.Offline && isConnected,
+		q.LostNode && (isConnected || c.atMs == 0 || c.endReason != ""),
 		q.Denied && !w.record.isBeingDenied(),
 		q.predatesTenant(w):
 		return false
@@ -114,7 +117,7 @@ func (s *selection) page() Page {
 	}
 	var reasons []string
 	for _, node := range p.Missing {
-		reasons = append(reasons, s.failed[node].Error())
+		reasons = append(reasons, s.failed[node].Error()+", so its clients may be absent or out of date")
 	}
 	p.Note = strings.Join(append(reasons, s.notes...), "; ")
 	return p
@@ -155,7 +158,7 @@ func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
 	}
 	s := &selection{query: q}
 	if q.Cursor == "" { // the pages that follow are at most syncInterval old
-		if s.failed = r.refresh(ctx); len(s.failed) == 0 && !r.addSessions(ctx) {
+		if s.failed = r.refresh(ctx); len(s.failed) == 0 && !q.LostNode && !r.addSessions(ctx) {
 			s.notes = append(s.notes, "the shards did not list all sessions in time, so some that have long been offline may be absent")
 		}
 	}
@@ -164,7 +167,7 @@ func (r *Registry) find(ctx context.Context, q Query) (*selection, error) {
 		r.eachClient(max(from, q.Prefix, q.Client), func(w row) bool { return q.matchesName(w.key[1:]) && s.add(w) })
 		from = ""
 	}
-	if s.next == "" && !q.Connected && (q.Client == "" || len(s.rows)+s.count.Devices == 0) {
+	if s.next == "" && !q.Connected && !q.LostNode && (q.Client == "" || len(s.rows)+s.count.Devices == 0) {
 		r.addUsers(s, from)
 	}
 	r.mu.Lock()

@@ -131,7 +131,7 @@ func (s *Server) deniedClients(now time.Time) (others, control health.Clients) {
 		if message.IsControlReason(d.Reason) {
 			denied = &control
 		}
-		if denied.Add(d.Client, d.Count, d.Since); denied.Example == "" {
+		if denied.Add(d.Client, d.Count, d.Since) {
 			denied.Example = fmt.Sprintf("on the topic %q: %s", health.Clip(d.Topic), health.Clip(d.Reason))
 			if d.Will != "" && d.Reason != event.DeniedWill {
 				denied.Example += fmt.Sprintf("; its Will on %q was dropped too", health.Clip(d.Will))

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
@@ -14,8 +13,9 @@ func (s *Server) groupFacts(now time.Time) (f health.GroupFacts) {
 		if w.IsSent {
 			list = &f.Sent
 		}
-		list.Add(w.Client, uint64(w.Messages), time.Time{})
-		list.Example = cmp.Or(list.Example, health.Clip(w.Share))
+		if list.Add(w.Client, uint64(w.Messages), time.Time{}) {
+			list.Example = health.Clip(w.Share)
+		}
 	}
 	for _, u := range s.broker.Unanswered() {
 		f.AddUnanswered(health.Unanswered{Share: u.Share, Topic: u.Topic, Sum: u.Sum, Clients: u.Clients, LastAgo: now.Sub(u.Last)})

@@ -23,7 +23,7 @@ func (s *Server) handshakeFacts(now time.Time) (f health.Handshakes) {
 			f.Others.Add(x.Address.String(), x.Count, x.Since)
 		default:
 			f.IsRotating = isRotating
-			if f.Known.Add(x.Address.String(), x.Count, x.Since); f.Known.Example == "" {
+			if f.Known.Add(x.Address.String(), x.Count, x.Since) {
 				f.Known.Example = fmt.Sprintf("user %q has logged in before: %s", health.Clip(x.User), x.Reason)
 			}
 		}

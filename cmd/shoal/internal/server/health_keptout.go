@@ -18,7 +18,7 @@ func (s *Server) addKeptOut(f *health.NodeFacts) {
 			continue
 		}
 		c := f.KeptOut[string(x.Cause)]
-		if c.Add(x.Client, x.Count, x.Since); c.Example == "" {
+		if c.Add(x.Client, x.Count, x.Since) {
 			c.Example = refusalExample(&x)
 		}
 		f.KeptOut[string(x.Cause)] = c

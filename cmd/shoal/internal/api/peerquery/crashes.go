@@ -6,7 +6,7 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
-var _ = newList(list[none, losses.Crash]{
+var askCrashes = newList(list[none, losses.Crash]{
 	path: "/api/v1/crashes", question: "crashes",
 	local:  func(n *Node, _ none) []losses.Crash { return n.CrashRecord.Crashes() },
 	finish: (*Node).addSilentNodes,

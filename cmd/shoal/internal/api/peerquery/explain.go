@@ -19,6 +19,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/explain"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
 // This file collects the facts for package explain: first every node says what only it knows,
@@ -33,6 +34,8 @@ type Subject struct {
 	Client, Topic string
 	// At is the time in question, zero for now.
 	At time.Time
+	// Zone is that of the times in the explanation, nil for the node's.
+	Zone *time.Location
 	// Namespace, unless it is nil, is that of a tenant. Client, Topic and the explanation have its names, and nothing of others.
 	Namespace *topic.Namespace
 	// AskedByTenant is set if a user of that tenant asks, and not the operator.
@@ -58,7 +61,7 @@ func (n *Node) localFacts(q explainQuery) explain.Node {
 	defer cancel()
 	a := explain.Node{
 		Node: n.ID, Paths: n.Cluster.Paths(ctx, q.Client, q.Topic), Subscriber: n.Broker.Explain(n.Cluster.Sink(q.Client), q.Topic),
-		Events: explain.SinceTenant(q.Namespace, n.Broker.Recent(event.Filter{Client: q.Client})),
+		Events: explain.SinceTenant(q.Namespace, n.recent(event.Filter{Client: q.Client})),
 	}
 	for share := range a.Paths.Members {
 		clients, taker := n.Broker.ShareMembers(share, q.Topic)
@@ -132,7 +135,7 @@ func (n *Node) Explain(parent context.Context, q Subject) (*explain.Explanation,
 
 // collectFacts takes the cluster's names.
 func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, error) {
-	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now(), At: q.At, AskedByTenant: q.AskedByTenant}
+	f := &explain.Facts{Client: q.Client, Topic: q.Topic, Now: time.Now().In(cmp.Or(q.Zone, time.Local)), At: q.At, AskedByTenant: q.AskedByTenant}
 	var o report.Overview
 	var err error
 	var wg sync.WaitGroup
@@ -144,9 +147,11 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 		}
 		var unread error
 		if f.Session, unread = n.Cluster.Session(ctx, q.Client); unread != nil {
-			f.Unreadable = unread.Error()
+			f.Unreadable = WithoutRPC(unread.Error())
 		}
 	})
+	var crashes []losses.Crash
+	wg.Go(func() { crashes = n.crashesAndOutages(ctx) })
 	wg.Go(func() { f.Device, f.Named = n.devicesOf(ctx, q) })
 	wg.Go(func() {
 		if q.Topic == "" {
@@ -170,6 +175,7 @@ func (n *Node) collectFacts(ctx context.Context, q Subject) (*explain.Facts, err
 		return nil, err
 	}
 	addShardAndSilentNodes(f, &o)
+	n.addLostConnections(ctx, f, crashes)
 	if f.Connector == nil { // rules and bans do not apply to connectors
 		f.Rules = n.rulesOf(f, n.Cluster.Users())
 		n.addRulesOfDevice(ctx, f, q.Namespace)
@@ -272,7 +278,8 @@ func (n *Node) rulesOf(f *explain.Facts, users tenantFinder) (r explain.Rules) {
 			return r
 		}
 		for _, e := range other.Events {
-			if e.Client == f.Client && (e.Kind == event.Disconnect || e.Kind == event.Takeover) && e.Time.After(last.Time) {
+			// A shard does not know the user of a connection that has ended with its node.
+			if e.Client == f.Client && e.Reason != event.NodeWentDown && (e.Kind == event.Disconnect || e.Kind == event.Takeover) && e.Time.After(last.Time) {
 				last = e
 			}
 		}

@@ -34,7 +34,7 @@ func (n *Node) connectorFacts(ctx context.Context, q Subject) *explain.Connector
 	c := &explain.Connector{Name: strings.TrimPrefix(q.Client, session.ConnectorPrefix)}
 	page, err := n.Connectors.List(ctx)
 	if err != nil {
-		c.Unreadable = err.Error()
+		c.Unreadable = WithoutRPC(err.Error())
 	} else if len(page.Missing) > 0 {
 		c.Unreadable = fmt.Sprintf("%s has no leader", strings.Join(page.Missing, ", "))
 	}

@@ -125,7 +125,7 @@ func (n *Node) localConnections(q connectionsQuery) (list []event.Event) {
 			list = append(list, event.Event{Time: s.Since, Node: n.ID, Kind: event.Connect, Client: client})
 		}
 	}
-	for _, e := range n.Broker.Recent(event.Filter{}) {
+	for _, e := range n.recent(event.Filter{}) {
 		if isEnd(e.Kind) && slices.Contains(q.Clients, e.Client) {
 			list = append(list, e)
 		}
@@ -136,18 +136,23 @@ func (n *Node) localConnections(q connectionsQuery) (list []event.Event) {
 // askAboutPublishers returns Facts.Publishers. A client may have published at one node and be refused at
 // another, so this needs the first answers of all nodes.
 func (n *Node) askAboutPublishers(ctx context.Context, f *explain.Facts) []event.Event {
-	var q connectionsQuery
-	for i := range f.Nodes {
-		a := &f.Nodes[i]
-		for _, e := range slices.Concat(a.Published.Latest, a.Declared, a.Refused) {
-			if e.Client != "" && e.Kind != event.Subscribe && !slices.Contains(q.Clients, e.Client) {
-				q.Clients = append(q.Clients, e.Client)
-			}
-		}
-	}
+	q := connectionsQuery{possiblePublishers(f)}
 	if len(q.Clients) == 0 {
 		return nil
 	}
 	list, _ := concat(askConnections.all(ctx, n, q)) // the other facts are of use without these
 	return list
+}
+
+// possiblePublishers returns the clients that the first answers name as publishers, by a Will, or as refused.
+func possiblePublishers(f *explain.Facts) (clients []string) {
+	for i := range f.Nodes {
+		a := &f.Nodes[i]
+		for _, e := range slices.Concat(a.Published.Latest, a.Declared, a.Refused) {
+			if e.Client != "" && e.Kind != event.Subscribe && !slices.Contains(clients, e.Client) {
+				clients = append(clients, e.Client)
+			}
+		}
+	}
+	return clients
 }

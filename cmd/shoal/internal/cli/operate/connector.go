@@ -135,6 +135,9 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 	row("managed by", managerText(s.ManagedBy))
 	row("state", s.State)
 	row("reason", s.Reason)
+	if !s.WaitingSince.IsZero() {
+		row("waiting since", s.WaitingSince.Local().Format(time.RFC3339))
+	}
 	row("node", s.Node)
 	row("topics", strings.Join(s.Topics, ", "))
 	row("excluded topics", strings.Join(s.ExcludedTopics, ", "))

@@ -23,7 +23,8 @@ func clientEndedCommand() *cobra.Command {
 A connection that failed before CONNECT, such as in the TLS handshake, has only an
 address: leave out CLIENT to see those.
 
-Each node remembers only the latest connections, and forgets them when it restarts.`,
+Each node remembers only the latest connections, and forgets them when it restarts.
+The other nodes list the connections that have ended with a node.`,
 	}
 	a := apiFlags(cmd)
 	output := cli.OutputFlag(cmd, "table")

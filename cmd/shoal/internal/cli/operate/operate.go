@@ -35,6 +35,9 @@ The node reports that it is not ready, and disconnects its clients if another no
 can serve them. Its replicas move one at a time, if other nodes can take them. The
 node stays a member of the cluster; "undrain" makes it serve again.
 
+A drained node refuses no client. Those that have only its address come back and stay,
+so give them the addresses of other nodes, or of a load balancer that checks /readyz.
+
 Without --wait the command returns before anything has moved, and says what is left.
 
 You need no drain to stop or restart a node: on SIGTERM it hands its leaderships
@@ -189,7 +192,10 @@ func operateCommand(use, short, long string, pending pending, progress progress)
 		if !wait {
 			return a.tellPending(cmd.Context(), cmd.OutOrStdout(), args[0], pending)
 		}
-		return a.await(cmd.Context(), cmd.OutOrStdout(), args[0], progress)
+		if err := a.await(cmd.Context(), cmd.OutOrStdout(), args[0], progress); err != nil || cmd.Name() != "drain" {
+			return err
+		}
+		return a.tellPending(cmd.Context(), cmd.OutOrStdout(), args[0], drainedClients)
 	}
 	return cmd
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 )
 
 // This file says what is left to do when a command returns before the cluster has done its work.
@@ -53,7 +54,19 @@ func drainPending(o *report.Overview, m *report.Member) string {
 	if staying > 0 {
 		line += fmt.Sprintf(" %s keeps %s that no other node can take: ask shoal cluster can-lose before you stop it.", m.Node, countText(staying, "replica"))
 	}
+	if clients := drainedClients(o, m); clients != "" {
+		line += "\n" + clients
+	}
 	return line
+}
+
+// drainedClients speaks of the clients that a drained node has, although other nodes could serve them.
+func drainedClients(o *report.Overview, m *report.Member) string {
+	if m == nil || m.Figures["clients/connected"] == 0 || !slices.ContainsFunc(o.Members, func(x report.Member) bool { return x.Node != m.Node && x.Ready && x.Wish == "" }) {
+		return ""
+	}
+	summary, action := health.DrainedWithClients(m.Node, int(m.Figures["clients/connected"]))
+	return summary + " " + action
 }
 
 func removePending(_ *report.Overview, m *report.Member) string {

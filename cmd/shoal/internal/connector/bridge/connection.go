@@ -134,6 +134,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 	defer ping.Stop()
 	defer check.Stop()
 	defer rate.Stop()
+	defer c.session.Answered()
 	for !c.session.MustDisconnect() {
 		if err := c.continueSetup(ctx); err != nil {
 			return err
@@ -157,6 +158,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 		received, toWrite := c.socket.received, c.socket.toWrite
 		if c.isInputFull() {
 			received, c.silentPings = nil, 0
+			c.session.Answered() // its answers are not read
 		}
 		if len(c.output) == 0 {
 			toWrite = nil
@@ -169,6 +171,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 			if !ok {
 				return c.lost(c.socket.readErr)
 			}
+			c.session.Answered()
 			for i := 0; i < len(batch) && err == nil; i++ {
 				err = c.handle(ctx, batch[i])
 			}
@@ -178,6 +181,9 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 		case <-ping.C:
 			err = c.ping()
 		case <-check.C:
+			if c.pongs < c.pings {
+				c.session.AwaitAnswer()
+			}
 			c.retryRefused()
 			c.repeatState()
 			err = c.checkDeadlines()

@@ -40,6 +40,7 @@ var causes = []func(*facts) *verdict{
 	checkHistoryReader,
 	checkRoutes,
 	checkRepeatedTakeovers,
+	checkPublisherTakenOver,
 	checkRetained,
 	checkPublisherRefused,
 	checkOtherTopic,
@@ -81,12 +82,25 @@ func checkTooFarBehind(f *facts) *verdict {
 		f.Client, f.ago(ended.Time), ended.Reason, messagesText(lost.Count)), keepUp}
 }
 
+// checkNodeWentDown applies if a session has ended with its node. What the other nodes remember of the client is older.
+func checkNodeWentDown(f *facts) *verdict {
+	e := f.lastEvent(f.clientEvents, event.Disconnect, event.Takeover, event.End)
+	if e == nil || e.Reason != event.NodeWentDown || f.Device != nil && f.Device.Durable {
+		return nil
+	}
+	return &verdict{SessionEnded, fmt.Sprintf("The session of %q ended with its connection %s: %s.", f.Client, f.ago(e.Time), endText(e)),
+		"Give the client the addresses of all nodes, or of a load balancer, so that it can connect again. " + keepSession}
+}
+
 // checkNoSession explains why there is no session.
 func checkNoSession(f *facts) *verdict {
 	if f.Session != nil {
 		return nil
 	}
 	if v := checkRefused(f); v != nil {
+		return v
+	}
+	if v := checkNodeWentDown(f); v != nil {
 		return v
 	}
 	if v := checkTooFarBehind(f); v != nil {
@@ -105,7 +119,7 @@ func checkNoSession(f *facts) *verdict {
 		return v
 	}
 	if e := f.lastEvent(f.clientEvents, event.Disconnect, event.Takeover); e != nil {
-		return &verdict{SessionEnded, fmt.Sprintf("The session of %q ended with its connection %s: %s.", f.Client, f.ago(e.Time), e.Reason),
+		return &verdict{SessionEnded, fmt.Sprintf("The session of %q ended with its connection %s: %s.%s", f.Client, f.ago(e.Time), endText(e), f.laterConnectionText()),
 			keepSession}
 	}
 	if d := f.Device; d != nil && d.LastSeen != nil {
@@ -250,18 +264,25 @@ func checkDeniedFilter(f *facts) *verdict {
 // checkRepeatedTakeovers applies if several connections take the session from each other again and again, so
 // each of them misses what another one gets.
 func checkRepeatedTakeovers(f *facts) *verdict {
-	times, last := uint64(0), (*event.Event)(nil)
-	for i := range f.clientEvents {
-		if e := &f.clientEvents[i]; e.Kind == event.Takeover && e.Client == f.Client && (!f.At.IsZero() || f.Now.Sub(e.Time) < eventWindow) {
-			times, last = times+max(e.Count, 1), e
-		}
-	}
+	times, last := f.recentTakeovers(f.clientEvents, f.Client)
 	if times < minRepeatedTakeovers {
 		return nil
 	}
 	v := takeoverVerdict(f, last)
 	v.text = fmt.Sprintf("Several connections with the Client Identifier %q take the session from each other: this happened %d times, the last %s.", f.Client, times, f.ago(last.Time))
 	return v
+}
+
+// recentTakeovers counts those of a client around the time in question, and returns the latest.
+func (f *facts) recentTakeovers(events []event.Event, client string) (times uint64, last *event.Event) {
+	for i := range events {
+		if e := &events[i]; e.Kind == event.Takeover && e.Client == client && f.isInQuestion(e) && f.isRecent(e.Time, eventWindow) {
+			if times += max(e.Count, 1); last == nil || !e.Time.Before(last.Time) {
+				last = e
+			}
+		}
+	}
+	return times, last
 }
 
 // minRepeatedTakeovers is more takeovers than a client causes when it loses its connection and reconnects.
@@ -394,6 +415,10 @@ func checkDroppedUnnamed(f *facts) *verdict {
 		return nil
 	}
 	c := dropCause(e)
+	if c.reason == QueueCut {
+		return &verdict{c.reason, fmt.Sprintf("An operator has cut the queue of %q, or erased messages from it, %s. That deleted %s, and their topics are not known.",
+			f.Client, f.ago(e.Time), messagesText(max(e.Count, 1))), c.todo}
+	}
 	return &verdict{c.reason, fmt.Sprintf("Probably a message of %q was lost. %q has lost %s whose topic is not known, the last %s: %s%s.",
 		f.Topic, f.Client, messagesText(max(e.Count, 1)), f.ago(e.Time), e.Reason, limitText(f, c.reason)), c.todo}
 }
@@ -432,6 +457,7 @@ var dropCauses = map[string]cause{
 	event.LostClosed:    {Dropped, keepSession},
 	event.LostExpired:   {Expired, expireLater},
 	event.LostOvertaken: {Dropped, "Let the client connect sooner or read faster, or raise the history's limits."},
+	event.LostCut:       {QueueCut, "The log of the node that was asked says who it was. Publish the messages again if the client needs them."},
 	event.LostRefused:   {Dropped, "Look for the cause in the client. A message that it refuses is not sent again."},
 }
 
@@ -484,6 +510,9 @@ func checkQueued(f *facts) *verdict {
 	case c.Waiting.Messages == c.Unsent:
 		return &verdict{Backlog, fmt.Sprintf("The queue of %q has %s of %q that %s not sent yet.", f.Client, n, f.Topic, isOrAre(w.Messages)), f.lossText() + watchTopic(f)}
 	}
+	if v := cmp.Or(checkRepeatedTakeovers(f), checkPublisherTakenOver(f)); v != nil { // a busy topic always has messages on the way
+		return v
+	}
 	return &verdict{Unacknowledged, fmt.Sprintf("%s of %q %s on the way to %q, and it has not acknowledged them.", n, f.Topic, isOrAre(w.Messages), f.Client),
 		"If this lasts, look at the client and its network. A persistent session gets the message again after a new connection."}
 }
@@ -491,12 +520,27 @@ func checkQueued(f *facts) *verdict {
 // lossText says whether a queue in which messages wait has lost any.
 func (f *facts) lossText() string {
 	if n := f.Session.Dropped; n > 0 {
-		return fmt.Sprintf("The queue has lost %s. ", messagesText(n))
+		return fmt.Sprintf("The queue has lost %s.%s ", messagesText(n), f.cutText())
 	}
 	if !f.Session.Durable { // its losses are not counted
 		return ""
 	}
 	return "The queue has dropped nothing. "
+}
+
+// cutText says what operators have deleted from the queue. It is empty, or begins with a space.
+func (f *facts) cutText() string {
+	var n uint64
+	var last *event.Event
+	for i := range f.clientEvents {
+		if e := &f.clientEvents[i]; e.Reason == event.LostCut && e.Client == f.Client {
+			n, last = n+max(e.Count, 1), e
+		}
+	}
+	if last == nil || f.Session.Dropped == 0 { // the cut may have hit an earlier session
+		return ""
+	}
+	return fmt.Sprintf(" An operator has cut or erased %d of them, the last %s.", min(n, f.Session.Dropped), f.ago(last.Time))
 }
 
 // checkDiskFull applies if the shard of the session cannot store new messages.
@@ -669,7 +713,7 @@ func checkAcknowledged(f *facts) *verdict {
 		return nil
 	}
 	if n := f.unexplainedLosses(); n > 0 {
-		return &verdict{Unknown, fmt.Sprintf("%s It does not wait for %q. But that session has lost %s to its limits or to access rules, and no node remembers which.",
+		return &verdict{Unknown, fmt.Sprintf("%s It does not wait for %q. But that session has lost %s to its limits, to access rules or to an operator's command, and no node remembers which.",
 			f.publishedText(), f.Client, messagesText(n)), "`shoal cluster drops` shows the reasons. " + watchTopic(f)}
 	}
 	var evidence string

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/devices"
 )
 
 // This file answers the question about a client alone: can it connect, publish and receive?
@@ -105,11 +106,11 @@ const addTopic = "Ask with a topic too, to follow the messages of that topic."
 func clientStateVerdict(f *facts) *verdict {
 	s, queue := f.Session, ""
 	if s.Durable {
-		queue = fmt.Sprintf(" Its queue has %s, and has lost %d.", messagesText(s.Queued), s.Dropped)
+		queue = fmt.Sprintf(" Its queue has %s, and has lost %d.%s", messagesText(s.Queued), s.Dropped, f.cutText())
 	}
 	switch c := f.subscriber; {
 	case f.isOffline():
-		return &verdict{Offline, fmt.Sprintf("%q is not connected: it left %s.%s", f.Client, f.ago(f.leftAt()), queue), lookAtDevice}
+		return &verdict{Offline, fmt.Sprintf("%q is not connected: %s.%s", f.Client, f.leftText(), queue), lookAtDevice}
 	case c == nil:
 		return &verdict{Unknown, fmt.Sprintf("The session of %q belongs to node %s, which does not confirm its connection.%s", f.Client, s.Node, queue), "`shoal cluster members` shows which nodes are down."}
 	case c.InFlight > 0 && c.InFlight >= c.Window:
@@ -117,6 +118,14 @@ func clientStateVerdict(f *facts) *verdict {
 			"If this lasts, find out why the client does not acknowledge: it may hang, or take long for each message. Its Receive Maximum and max-in-flight limit how many it takes."}
 	}
 	return &verdict{Connected, fmt.Sprintf("%q is connected.%s %s%s", f.Client, f.lastPublishText(), f.filtersText(), queue), addTopic}
+}
+
+// leftText says when a client that is offline has left.
+func (f *facts) leftText() string {
+	if e := f.nodeLoss(); e != nil {
+		return endText(e) + " " + f.ago(e.Time)
+	}
+	return "it left " + f.ago(f.leftAt())
 }
 
 func connectorRunsVerdict(f *facts) *verdict {
@@ -156,5 +165,9 @@ func (f *facts) activityText() string {
 	if d == nil || d.LastSeen == nil {
 		return ""
 	}
-	return fmt.Sprintf("It %s.%s Messages published: %d, denied: %d, received: %d.", f.deviceText(d), f.lastPublishText(), d.Published, d.Denied, d.Delivered)
+	state := f.deviceText(d)
+	if e := f.nodeLoss(); e != nil && f.At.IsZero() && d.State == devices.Offline && d.EndReason != "" && d.LastSeen.Time.Before(e.Time) { // the record is of an older connection
+		state = fmt.Sprintf("was last connected to node %s, which went down before it shared its record", e.Node)
+	}
+	return fmt.Sprintf("It %s.%s Messages published: %d, denied: %d, received: %d.", state, f.lastPublishText(), d.Published, d.Denied, d.Delivered)
 }

@@ -35,10 +35,36 @@ func (f *facts) deviceText(d *devices.Device) string {
 		return fmt.Sprintf("was refused %s: %s", f.ago(d.LastRefused.Time), d.RefusedReason)
 	case d.LastSeen == nil:
 		return "has no connection on record"
+	case d.HasLostNode():
+		return fmt.Sprintf("was last seen %s, before its node %s went down", f.ago(d.LastSeen.Time), d.Node)
 	case d.EndReason != "":
 		return fmt.Sprintf("was last seen %s, and its connection ended: %s", f.ago(d.LastSeen.Time), d.EndReason)
 	}
 	return "was last seen " + f.ago(d.LastSeen.Time)
+}
+
+// nodeLoss returns the end of the client's last connection if that has ended with its node, else nil.
+func (f *facts) nodeLoss() *event.Event {
+	if e := f.lastDisconnect(); e != nil && e.Reason == event.NodeWentDown {
+		return e
+	}
+	return nil
+}
+
+// endText says why a connection has ended.
+func endText(e *event.Event) string {
+	if e.Reason == event.NodeWentDown {
+		return fmt.Sprintf("its node %s went down", e.Node)
+	}
+	return e.Reason
+}
+
+// laterConnectionText warns that the last known connection may not be the last one. It is empty, or begins with a space.
+func (f *facts) laterConnectionText() string {
+	if len(f.Silent) == 0 || f.nodeLoss() != nil {
+		return ""
+	}
+	return fmt.Sprintf(" Node %s did not answer, and may have had a later connection of it.", strings.Join(f.Silent, ", "))
 }
 
 // namedText describes the devices whose names are in the topic. It is empty, or begins with a space.

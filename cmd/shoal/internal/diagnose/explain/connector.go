@@ -150,6 +150,10 @@ func checkConnectorQueue(f *facts) *verdict {
 func checkConnectorState(f *facts) *verdict {
 	s := f.Connector.Status
 	name := value.VisibleShellWord(s.Name)
+	if !s.WaitingSince.IsZero() {
+		return &verdict{TargetAway, fmt.Sprintf("Connector %q waits for its target, which has not answered a request made %s.", s.Name, f.ago(s.WaitingSince)),
+			"Check the target, and the network to it. The connector goes on by itself."}
+	}
 	switch s.State {
 	case connector.Running:
 		return nil

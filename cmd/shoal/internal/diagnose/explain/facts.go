@@ -45,6 +45,8 @@ type Facts struct {
 	// Publishers are the latest events of the connections of clients that may publish to the topic. A
 	// client that is connected has one of the kind Connect. It is nil if the nodes could not be asked.
 	Publishers []event.Event
+	// LostConnection is the end of the client's latest connection if the record of the device shows that it has ended with its node, else nil.
+	LostConnection *event.Event
 	// Connector is nil unless Client is the name of a connector's session.
 	Connector *Connector
 	// Device is the record of the client, which survives restarts; nil for none. Named are the records of
@@ -156,7 +158,7 @@ func newFacts(in *Facts) *facts {
 			}
 		}
 		for _, e := range n.Events {
-			if !f.At.IsZero() && (e.First.After(f.At.Add(eventWindow)) || e.Time.Before(f.At.Add(-eventWindow))) {
+			if !f.isInQuestion(&e) {
 				continue
 			}
 			if e.Topic == "" {
@@ -170,6 +172,9 @@ func newFacts(in *Facts) *facts {
 			}
 		}
 	}
+	if e := f.LostConnection; e != nil && f.isInQuestion(e) {
+		f.clientEvents = append(f.clientEvents, *e)
+	}
 	for _, events := range [][]event.Event{f.clientEvents, f.topicEvents, f.deniedFilters} {
 		slices.SortStableFunc(events, byTime)
 	}
@@ -177,6 +182,11 @@ func newFacts(in *Facts) *facts {
 	f.published = newPublished(in)
 	f.subscribed = newSubscribed(f)
 	return f
+}
+
+// isInQuestion reports whether an event is close enough to Facts.At to explain what happened then.
+func (f *facts) isInQuestion(e *event.Event) bool {
+	return f.At.IsZero() || !e.First.After(f.At.Add(eventWindow)) && !e.Time.Before(f.At.Add(-eventWindow))
 }
 
 func byTime(a, b event.Event) int { return a.Time.Compare(b.Time) }

@@ -176,7 +176,7 @@ func (f *facts) silenceText() (text string) {
 	if e := f.publisherEnd(); e != nil && isRefusal(e) {
 		return fmt.Sprintf(" Since then node %s.", f.refusalText(e))
 	} else if e != nil && e.Reason != event.ClientDisconnected {
-		text = fmt.Sprintf(" The connection of %q ended %s: %s.", e.Client, f.ago(e.Time), e.Reason)
+		text = fmt.Sprintf(" The connection of %q ended %s: %s.", e.Client, f.ago(e.Time), endText(e))
 	}
 	if e := f.refusedSuspect(); e != nil {
 		text += fmt.Sprintf(" A client whose name is in the topic cannot connect: node %s.", f.refusalText(e))
@@ -217,6 +217,21 @@ func checkPublisherRefused(f *facts) *verdict {
 		return nil
 	}
 	return &verdict{PublisherRefused, fmt.Sprintf("The publisher cannot connect: node %s. %s", f.refusalText(e), f.publishedText()), refusalCause(e).todo}
+}
+
+// checkPublisherTakenOver applies if several devices have the Client Identifier of the latest publisher.
+func checkPublisherTakenOver(f *facts) *verdict {
+	p := f.published.latest
+	if p == nil || p.Client == "" {
+		return nil
+	}
+	times, last := f.recentTakeovers(f.Publishers, p.Client)
+	if times < minRepeatedTakeovers {
+		return nil
+	}
+	return &verdict{PublisherTakenOver, fmt.Sprintf("Several connections with the publisher's Client Identifier %q take the session from each other: this happened %d times, the last %s. "+
+		"What a device sends while it is pushed out may never arrive.", p.Client, times, f.ago(last.Time)),
+		"Give each device a Client Identifier of its own. `shoal client ended` shows their addresses."}
 }
 
 // checkPublisherGone applies if the publisher's connection has ended without DISCONNECT.

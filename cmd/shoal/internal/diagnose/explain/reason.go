@@ -37,10 +37,11 @@ const (
 
 	// No message of the topic came. The publisher's topic may also differ as a subscription does.
 
-	NotPublished     Reason = "not_published"
-	PublisherRefused Reason = "publisher_refused" // it cannot connect
-	PublisherGone    Reason = "publisher_gone"    // its connection has failed
-	WillNotDue       Reason = "will_not_due"      // the topic is that of a Will which was not to be published
+	NotPublished       Reason = "not_published"
+	PublisherRefused   Reason = "publisher_refused"    // it cannot connect
+	PublisherGone      Reason = "publisher_gone"       // its connection has failed
+	PublisherTakenOver Reason = "publisher_taken_over" // several devices have its Client Identifier
+	WillNotDue         Reason = "will_not_due"         // the topic is that of a Will which was not to be published
 
 	// Rules and routes.
 
@@ -58,6 +59,7 @@ const (
 	TooLarge      Reason = "too_large"      // for the client's Maximum Packet Size
 	SlowClient    Reason = "slow_client"    // the client did not read: QoS 0, or a clean session
 	OfflineQoS0   Reason = "offline_qos0"   // QoS 0 is not kept for a client that is away
+	QueueCut      Reason = "queue_cut"      // an operator has cut the queue, or erased messages
 	Dropped       Reason = "dropped"        // for another reason
 
 	// Messages that have not come yet.

@@ -267,7 +267,7 @@ func (f *facts) queueText() string {
 		}
 		fmt.Fprintf(&b, " The queue has %s; when it is full, %s.", size, cmp.Or(overflowTexts[s.QueueOverflow], "the policy "+s.QueueOverflow+" applies"))
 		if s.Dropped > 0 {
-			fmt.Fprintf(&b, " It has lost %s to its limits or to access rules.", messagesText(s.Dropped))
+			fmt.Fprintf(&b, " It has lost %s.%s", messagesText(s.Dropped), f.cutText())
 		}
 	}
 	if c := f.subscriber; c != nil {
@@ -288,6 +288,9 @@ var overflowTexts = map[string]string{
 // publishersText says what was published, and when publishers had to wait, and for whom.
 func (f *facts) publishersText() string {
 	sentences := []string{f.publishedText() + f.silenceText()}
+	if v := checkPublisherTakenOver(f); v != nil { // another cause may be the verdict
+		sentences = append(sentences, v.text)
+	}
 	for i := range f.Nodes {
 		for _, w := range f.Nodes[i].Waits {
 			why := "the cluster could not deliver to it as fast as they published"

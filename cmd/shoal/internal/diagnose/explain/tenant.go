@@ -29,6 +29,11 @@ func (f *Facts) InTenant(ns *topic.Namespace) *Facts {
 	if f.Unreadable != "" {
 		own.Unreadable = "the cluster does not answer"
 	}
+	if e := f.LostConnection; e != nil {
+		if list := t.events([]event.Event{*e}); len(list) > 0 {
+			own.LostConnection = &list[0]
+		}
+	}
 	if f.Retained != nil {
 		own.Retained = new(*f.Retained)
 		own.Retained.Topic = own.Topic

@@ -19,6 +19,7 @@ var topicCauses = []func(*facts) *verdict{
 	checkPublishDenied,
 	checkPublisherRefused,
 	checkAnyDropped,
+	checkPublisherTakenOver,
 	checkOtherTopic,
 	checkWill,
 	checkNotPublished,

@@ -167,22 +167,31 @@ type Queue struct {
 
 // Clients names some of Count clients that have the same trouble.
 type Clients struct {
-	Named    []string
-	Count    int
-	Messages uint64
-	Since    time.Time
+	// Named has those with the most messages, the worst first. NamedMessages has these numbers; nodes of 0.8.0 omit it.
+	Named         []string
+	NamedMessages []uint64
+	Count         int
+	Messages      uint64
+	Since         time.Time
 	// Example describes the trouble of the first.
 	Example string
 }
 
-// Add adds a client. since may be zero.
-func (c *Clients) Add(client string, messages uint64, since time.Time) {
-	if c.Count, c.Messages = c.Count+1, c.Messages+messages; len(c.Named) < maxAffected {
-		c.Named = append(c.Named, Clip(client))
-	}
+// Add adds a client, and reports whether it is the first of Named now. since may be zero.
+func (c *Clients) Add(client string, messages uint64, since time.Time) (isFirst bool) {
+	c.Count, c.Messages = c.Count+1, c.Messages+messages
 	if c.Since.IsZero() || since.Before(c.Since) {
 		c.Since = since
 	}
+	i := slices.IndexFunc(c.NamedMessages, func(n uint64) bool { return n < messages })
+	if i < 0 {
+		i = len(c.NamedMessages)
+	}
+	if i < maxAffected {
+		named := min(len(c.Named)+1, maxAffected)
+		c.Named, c.NamedMessages = slices.Insert(c.Named, i, Clip(client))[:named], slices.Insert(c.NamedMessages, i, messages)[:named]
+	}
+	return i == 0
 }
 
 // Connector describes a connector at the leader of its shard.

@@ -61,7 +61,7 @@ var kinds = []struct {
 	},
 	{
 		name: "node_drained", severity: Notice, find: drainedNodes,
-		when: "A node is drained, so it takes no clients.",
+		when: "A node is drained. The problem counts the clients that it still has, because a drained node refuses none.",
 		see:  []string{"nodes.md#remove-a-node"},
 	},
 	{

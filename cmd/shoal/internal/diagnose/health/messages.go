@@ -184,16 +184,29 @@ func refusedPublishes(f *Facts) []Problem {
 	return []Problem{p}
 }
 
-// clientProblem makes one problem of the clients that nodes name. all has their sums, and the example of the first.
+// clientProblem makes one problem of the clients that nodes name. The worst comes first, and all has their sums and its example.
 func clientProblem(f *Facts, of func(*NodeFacts) Clients) (p Problem, all Clients) {
+	var named []string
+	messages, examples := map[string]uint64{}, map[string]string{}
 	for _, n := range f.Nodes {
 		c := of(n)
-		for _, client := range c.Named {
-			p.hits(owner(client))
+		named = append(named, c.Named...)
+		for i, n := range c.NamedMessages {
+			messages[c.Named[i]] += n
+		}
+		if len(c.Named) > 0 {
+			examples[c.Named[0]] = cmp.Or(examples[c.Named[0]], c.Example)
 		}
 		p.began(c.Since)
 		p.MoreAffected += c.Count - len(c.Named)
 		all = Clients{Count: all.Count + c.Count, Messages: all.Messages + c.Messages, Example: cmp.Or(all.Example, c.Example)}
+	}
+	slices.SortStableFunc(named, func(a, b string) int { return cmp.Compare(messages[b], messages[a]) })
+	for _, client := range named {
+		p.hits(owner(client))
+	}
+	if len(named) > 0 {
+		all.Example = cmp.Or(examples[named[0]], all.Example)
 	}
 	return p, all
 }

@@ -2,6 +2,7 @@ package health
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -103,10 +104,21 @@ func riskyZones(f *Facts) (list []Problem) {
 
 func drainedNodes(f *Facts) (list []Problem) {
 	for _, name := range f.Layout.Drained {
-		list = append(list, Problem{
-			subject: name, Affected: []Party{node(name)}, Summary: fmt.Sprintf("Node %s is drained, so it takes no clients while another node can.", name),
+		p := Problem{
+			subject: name, Affected: []Party{node(name)}, Summary: fmt.Sprintf("Node %s is drained, so load balancers send it no clients while another node is ready.", name),
 			Action: fmt.Sprintf("When its maintenance is over, run `shoal cluster undrain %[1]s`, or else `shoal cluster remove %[1]s`.", name),
-		})
+		}
+		if i := slices.IndexFunc(f.Nodes, func(n *NodeFacts) bool { return n.Node == name }); i >= 0 && f.Nodes[i].Connections > 0 && f.Layout.Takers > 0 {
+			summary, action := DrainedWithClients(name, f.Nodes[i].Connections)
+			p.Summary, p.Action = summary, action+" "+p.Action
+		}
+		list = append(list, p)
 	}
 	return list
+}
+
+// DrainedWithClients says that a drained node has clients, and what to do. Health and the command drain share these words.
+func DrainedWithClients(node string, clients int) (summary, action string) {
+	return fmt.Sprintf("Node %s is drained, but still has %s. It disconnects each client once, and those that come back to its own address stay.", node, count(uint64(clients), "client")),
+		"Give them the addresses of other nodes, or of a load balancer that checks /readyz. Otherwise they are offline while this node is stopped."
 }

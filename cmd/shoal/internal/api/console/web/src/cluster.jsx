@@ -3,13 +3,15 @@ import { get, post } from "./api.js";
 import { Differences } from "./differences.tsx";
 import { consequences } from "./drain.js";
 import { brief, bytes, count, plural } from "./format.js";
+import { DrainedNodes } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { useCluster } from "./members.tsx";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
 import { may } from "./role.ts";
+import { RoundTrips } from "./round_trips.tsx";
 
-export function Cluster({ status }) {
+export function Cluster({ status, health }) {
   const cluster = useCluster();
   const { data, error, at } = cluster;
   const [asked, setAsked] = useState(); // the node to drain or undrain
@@ -18,8 +20,9 @@ export function Cluster({ status }) {
     <Page title="Cluster" intro="Its nodes, and which of them leads which shard. A shard keeps a part of the sessions and retained messages.">
       <Stale error={error} at={at} />
       {data && <>
-        {status.slow?.map((delay) => <Notice key={delay}>Slow, as node {status.node} sees it: {delay}</Notice>)}
-        {data.repairs?.map((r) => <Notice key={r.node}>{repairText(r)}</Notice>)}
+        {data.members.filter((m) => m.state !== "up").map((m) => <Notice key={m.node} tone="bad">{absenceText(m, data.repairs)}</Notice>)}
+        <Slow status={status} />
+        <DrainedNodes health={health} />
         {data.risks?.filter((r) => r.kind !== "node").map((r) => <Notice key={r.kind + r.name}>{riskText(r)}</Notice>)}
         {data.waiting && <Notice>Replicas are not yet where they should be: {data.waiting}</Notice>}
         <Differences />
@@ -28,6 +31,7 @@ export function Cluster({ status }) {
         <ul class="nodes">
           {data.members.map((m) => <Node key={m.node} node={m} total={data.shards.length} ask={() => setAsked(m)} />)}
         </ul>
+        <RoundTrips members={data.members} />
         <h2 id="shards">Shards</h2>
         <Shards data={data} />
         {asked && (asked.wish ? <Undrain node={asked} close={close} /> : <Drain data={data} node={asked} close={close} />)}
@@ -35,6 +39,16 @@ export function Cluster({ status }) {
     </Page>
   );
 }
+
+function absenceText(m, repairs) {
+  const repair = repairs?.find((r) => r.node === m.node);
+  return repair ? repairText(repair) : `Node ${m.node} ${m.state === "down" ? "is down" : "does not answer"}.`;
+}
+
+// Slow lists the delays in one notice, because they often have one cause.
+const Slow = ({ status }) => status.slow?.length > 0 && (
+  <Notice>Slow, as node {status.node} sees it:<ul>{status.slow.map((delay) => <li key={delay}>{delay}</li>)}</ul></Notice>
+);
 
 // repairText says what becomes of the replicas of a node that is down.
 function repairText(r) {

@@ -25,7 +25,7 @@ const fullIn = (c) => (c.full_in_seconds === undefined ? "–" : seconds(c.full_
 // Problems says why a connector does not write, what it has lost, and where its definition differs.
 const Problems = ({ of: c }) => (
   <>
-    {c.reason && <Notice tone={tones[c.state]}>{c.name} is {c.state}: {visible(c.reason)}.</Notice>}
+    {c.reason && <Notice tone={tones[c.state]}>{c.name} is {c.state}: {visible(c.reason)}{c.waiting_since && `, since ${clock(Date.parse(c.waiting_since))}`}.</Notice>}
     {c.blocked_by?.suspect && <Notice>{c.name} waits at a message on {visible(c.blocked_by.topic)}. If only that one fails, set it aside with <code>shoal connector skip {c.name} {c.blocked_by.id}</code>.</Notice>}
     {c.notices?.map((n) => <Notice key={n.text} tone={n.level === "note" ? "" : "warn"}>{c.name}: {visible(n.text)}.</Notice>)}
     {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}

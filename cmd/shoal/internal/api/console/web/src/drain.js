@@ -15,6 +15,7 @@ export function consequences(cluster, node) {
   if (held.length > movable) sentences.push(`${plural(held.length - movable, "replica")} will stay, because every other node has one of the same shard already.`);
   if (cluster.members.some((m) => m.node === node && m.state === "up")) {
     sentences.push(`${node} will disconnect its clients. They can connect to ${names}.`);
+    sentences.push(`Clients that have only the address of ${node} will come back and stay. Give them the addresses of other nodes, or of a load balancer that checks /readyz.`);
   }
   return sentences;
 }

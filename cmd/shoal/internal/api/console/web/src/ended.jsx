@@ -1,7 +1,8 @@
 import { get } from "./api.js";
-import { clock, count, visible } from "./format.js";
+import { clock, count, list, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
-import { Page, Scroll, Stale } from "./parts.jsx";
+import { silentNodes, useCluster } from "./members.tsx";
+import { Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { Th, useSort } from "./table.tsx";
 
 const columns = { last: (e) => Date.parse(e.time), client: (e) => e.client, user: (e) => e.user, why: (e) => e.why, node: (e) => e.node, times: (e) => e.times };
@@ -10,9 +11,11 @@ const columns = { last: (e) => Date.parse(e.time), client: (e) => e.client, user
 export function Ended() {
   const { data, error, at } = usePoll(async (signal) => (await get("ended", {}, signal)).items.reverse(), 5000, []);
   const table = useSort(data, columns);
+  const silent = silentNodes(useCluster(5000).data);
   return (
     <Page title="Ended connections" intro="Connections that ended or were refused lately, and why. A node forgets them when it restarts.">
       <Stale error={error} at={at} />
+      {silent.length > 0 && <Notice>There is no answer from {list(silent)}, so connections that ended there earlier are missing.</Notice>}
       {data?.length === 0 && <p class="muted">None.</p>}
       {data?.length > 0 && <Scroll label="Ended connections">
         <table>

@@ -40,7 +40,7 @@ function local(at) {
 }
 
 function Answer({ question }) {
-  const { data: x, error, at } = usePoll((signal) => get("explain", question, signal), 10_000, []);
+  const { data: x, error, at } = usePoll((signal) => get("explain", { ...question, time_zone: Intl.DateTimeFormat().resolvedOptions().timeZone }, signal), 10_000, []);
   if (!x && !error) return <p class="muted" role="status">Asking the nodes…</p>;
   return (
     <>

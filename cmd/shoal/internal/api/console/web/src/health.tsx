@@ -72,11 +72,15 @@ export function Problems({ health }: { health: Health }): VNode {
   );
 }
 
+const current = (health: Health): HealthProblem[] => (health.unknown === undefined ? health.report?.problems ?? [] : []);
+
 // ProblemsOf shows the current problems that name one thing.
 export function ProblemsOf({ health, kind, name }: { health: Health; kind: string; name: string }): VNode {
-  const current = health.unknown === undefined ? health.report?.problems ?? [] : [];
-  return <ProblemList problems={current.filter((p) => p.affected?.some((a) => a.kind === kind && a.name === name))} />;
+  return <ProblemList problems={current(health).filter((p) => p.affected?.some((a) => a.kind === kind && a.name === name))} />;
 }
+
+// DrainedNodes says which nodes are drained, and whether they still have clients.
+export const DrainedNodes = ({ health }: { health: Health }): VNode => <ProblemList problems={current(health).filter((p) => p.kind === "node_drained")} />;
 
 const tones: Record<string, Tone> = { critical: "bad", warning: "warn" };
 

@@ -7,6 +7,9 @@ import { ownTenant } from "./role.ts";
 
 export const useCluster = (every = 3000): Poll<Overview> => usePoll((signal) => get("cluster", {}, signal), every, []);
 
+// silentNodes names the members that do not answer, so that what only they know is missing.
+export const silentNodes = (cluster?: Overview): string[] => cluster?.members.filter((m) => m.state !== "up").map((m) => m.node) ?? [];
+
 interface Props {
   value?: string;
   choose: (node: string) => void;

@@ -1364,6 +1364,7 @@ export interface Connector {
   kind?: string;
   state: "running" | "retrying" | "paused" | "waiting" | "stalled" | "orphaned";
   reason?: string;
+  waiting_since?: string;
   node?: string;
   topics?: string[];
   excluded_topics?: string[];

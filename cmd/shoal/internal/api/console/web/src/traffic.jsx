@@ -1,10 +1,11 @@
 import { useState } from "preact/hooks";
 import { get } from "./api.js";
 import { Chart } from "./chart.jsx";
-import { bytes, bytesPerSecond, count, delay, leaderless } from "./format.js";
+import { Crashes, MissingCounts } from "./crashes.tsx";
+import { bytes, bytesPerSecond, count, delay, leaderless, plural } from "./format.js";
 import { usePoll } from "./hooks.js";
 import { losses } from "./losses.js";
-import { useCluster } from "./members.tsx";
+import { silentNodes, useCluster } from "./members.tsx";
 import { Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { present } from "./rates.js";
 import { measured, MessagesChart, RateTiles, useTraffic } from "./throughput.tsx";
@@ -52,13 +53,21 @@ export function Traffic({ health }) {
 }
 
 function Lost() {
-  const { data: drops, error, at } = usePoll((signal) => get("drops", {}, signal), 5000, []);
+  // One poll, so that "None" is never shown before the reasons to doubt it have come.
+  const poll = usePoll((signal) => Promise.all(["drops", "crashes", "cluster"].map((path) => get(path, {}, signal))), 5000, []);
+  const [drops, { items: crashes = [] } = {}, cluster] = poll.data ?? [];
   const data = drops && losses(drops.items);
+  const silent = silentNodes(cluster);
+  const none = silent.length > 0 || drops?.missing?.length > 0 ? "The nodes that answer have counted none." : crashes.length > 0 ? "The nodes have counted none." : "None.";
+  const held = crashes.reduce((sum, c) => sum + c.messages, 0);
   return (
     <>
       <h2 id="losses">Lost messages in the cluster</h2>
-      <Stale error={error} at={at} />
-      {drops?.missing?.length > 0 ? <Notice>These counts are not complete: {leaderless(drops.missing)}.</Notice> : data?.length === 0 && <p class="muted">None.</p>}
+      <Stale {...poll} />
+      {held > 0 && <Notice tone="bad">{plural(held, "unacknowledged message")} of clean sessions may have been lost with the nodes that are listed below.</Notice>}
+      <MissingCounts nodes={silent} />
+      {drops?.missing?.length > 0 && <Notice>These counts are not complete: {leaderless(drops.missing)}.</Notice>}
+      {data?.length === 0 && <p class="muted">{none}</p>}
       {data?.length > 0 && <Scroll label="Lost messages by reason">
         <table aria-labelledby="losses">
           <thead><tr><th scope="col">Reason</th><th scope="col" class="optional">Where</th><th scope="col" class="number">Last hour</th><th scope="col" class="number">Total</th></tr></thead>
@@ -70,6 +79,7 @@ function Lost() {
           ))}</tbody>
         </table>
       </Scroll>}
+      <Crashes crashes={crashes} />
     </>
   );
 }

@@ -1,0 +1,14 @@
+package peerquery
+
+import "regexp"
+
+var (
+	rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+	// rpcSilence matches what gRPC itself says when a call gets no answer.
+	rpcSilence = regexp.MustCompile(rpcPrefix.String() + `(connection error|error reading from server|(closing )?transport|context |keepalive|stream terminated|grpc: |received context error|latest balancer).*`)
+)
+
+// WithoutRPC words the error of a call between nodes for people.
+func WithoutRPC(text string) string {
+	return rpcPrefix.ReplaceAllString(rpcSilence.ReplaceAllString(text, "another node does not answer"), "")
+}
