@@ -10,6 +10,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+// ErrQueueChanged is the error for a removal that would take other messages than its dry run has found.
+var ErrQueueChanged = errors.New("nothing was deleted, because the queue has changed since the preview: look at it again")
+
 // Queue looks into the queue of a client, or removes messages from it. It returns nil if the client has no durable
 // session.
 func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.QueueRequest) (*shoalpb.QueueReply, error) {
@@ -25,7 +28,7 @@ func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.Qu
 		r, err := n.askQueue(ctx, client, req)
 		return r.GetQueue(), err
 	case req.Action == shoalpb.QueueRequest_ACTION_SKIP_OLDEST:
-		return n.skipOldest(ctx, client)
+		return n.skipOldest(ctx, client, req.Oldest)
 	}
 	return n.removeQueued(ctx, client, req)
 }
@@ -33,7 +36,7 @@ func (n *Inventory) Queue(parent context.Context, client string, req *shoalpb.Qu
 // removeQueued begins with a dry run, which fixes the time of a cut. So the request may be repeated at the next leader.
 // That one finds less to remove, and a client may read meanwhile, so the session's count of losses has the last word.
 func (n *Inventory) removeQueued(ctx context.Context, client string, req *shoalpb.QueueRequest) (*shoalpb.QueueReply, error) {
-	plan, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: req.Action, AgeMs: req.AgeMs, DryRun: true})
+	plan, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: req.Action, AgeMs: req.AgeMs, BeforeMs: req.BeforeMs, DryRun: true})
 	if err != nil || plan.Queue.GetRemoved().GetMessages() == 0 {
 		return plan.GetQueue(), err
 	}
@@ -52,14 +55,18 @@ func (n *Inventory) removeQueued(ctx context.Context, client string, req *shoalp
 }
 
 // skipOldest begins with a dry run, too, which fixes the message. It closes the connection of a client that may have
-// the message: only then are its Packet Identifier and its place in the window free.
-func (n *Inventory) skipOldest(ctx context.Context, client string) (*shoalpb.QueueReply, error) {
+// the message: only then are its Packet Identifier and its place in the window free. want, unless it is nil, is the
+// message of an earlier dry run.
+func (n *Inventory) skipOldest(ctx context.Context, client string, want *shoalpb.GiveUp) (*shoalpb.QueueReply, error) {
 	const action = shoalpb.QueueRequest_ACTION_SKIP_OLDEST
 	plan, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: action, DryRun: true})
 	if err != nil || plan.Queue.GetOldest() == nil {
 		return plan.GetQueue(), err
 	}
 	r := plan.Queue
+	if want != nil && (want.Seq != r.Oldest.Seq || want.AtMs != r.Oldest.AtMs) {
+		return nil, ErrQueueChanged
+	}
 	done, err := n.askQueue(ctx, client, &shoalpb.QueueRequest{Action: action, Oldest: r.Oldest})
 	if err != nil {
 		return nil, fmt.Errorf(`%w. The message may be deleted: look with "shoal queue show" before you repeat the request`, err)

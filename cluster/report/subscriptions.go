@@ -65,6 +65,12 @@ type SessionDetails struct {
 	//
 	// reject tells the publisher, and block drops no message.
 	QueueOverflow string `json:"queue_overflow"`
+	// OldestSeconds is the age of the first queued message. It is missing if there is none, or it cannot be read.
+	//
+	// Only the HTTP API sets it, and Revision.
+	OldestSeconds *uint64 `json:"oldest_seconds,omitempty"`
+	// Revision changes with the limits of the queue and its policy.
+	Revision string `json:"revision,omitempty"`
 	// Connection is missing if the client is not connected.
 	Connection *Connection `json:"connection,omitempty"`
 	// Filters: all subscriptions of the session.

@@ -225,6 +225,8 @@ func refusalOf(err error) *Refusal {
 	switch {
 	case errors.Is(err, report.ErrCursor):
 		return &Refusal{http.StatusBadRequest, err.Error()}
+	case errors.Is(err, report.ErrQueueChanged):
+		return &Refusal{http.StatusConflict, err.Error()}
 	case errors.Is(err, report.ErrNoNode), errors.Is(err, peerquery.ErrNoBan):
 		return &Refusal{http.StatusNotFound, err.Error()}
 	}

@@ -128,6 +128,9 @@ func skipOldest(r *request, s types.QueueSelection) (types.QueueRemoval, error) 
 }
 
 func removeQueued(r *request, s types.QueueSelection, req *shoalpb.QueueRequest, logged ...any) (types.QueueRemoval, error) {
+	if err := narrowToBound(r, s, req); err != nil {
+		return types.QueueRemoval{}, err
+	}
 	req.DryRun = s.DryRun
 	reply, err := askQueue(r, s, req)
 	done := types.QueueRemoval{QueueRange: queueRange(reply.GetRemoved()), Left: reply.GetQueued(), DryRun: s.DryRun}
@@ -136,7 +139,9 @@ func removeQueued(r *request, s types.QueueSelection, req *shoalpb.QueueRequest,
 		logged = append(logged, "topic", done.Topic)
 	}
 	if s.DryRun {
-		done.Left -= min(done.Left, done.Messages)
+		if done.Left -= min(done.Left, done.Messages); done.Messages > 0 {
+			done.Bound = boundOf(req.Action, reply).String()
+		}
 	} else {
 		r.logChange(err, append(logged, "client", queueOwner(s), "messages", done.Messages)...)
 	}

@@ -223,6 +223,8 @@ func (m *Manager) SetAside(ctx context.Context, name, cursor string, limit int) 
 // Handled is the result of a retry or a discard.
 type Handled struct {
 	Messages int `json:"messages"`
+	// Bound stands for the messages that a dry run has found, on all its pages.
+	Bound string `json:"bound,omitempty"`
 	// Next is the cursor for the next request. It is missing if nothing is left.
 	Next string `json:"next,omitempty"`
 }
@@ -246,15 +248,21 @@ func (m *Manager) takeBack(ctx context.Context, s Selection, action shoalpb.Conn
 	if !s.IsPaged() {
 		from, limit = cursor{after: s.ID - 1, last: s.ID}, 1
 	}
+	seen, _ := parseBound(s.Bound)
+	from.last = min(from.last, seen.last)
 	page, err := m.readSetAside(ctx, s.Name, from, limit)
 	page.keepSelected(s)
 	switch {
 	case err != nil:
 		return Handled{}, err
+	case s.Bound != "" && seen.incarnation != page.incarnation:
+		return Handled{}, Conflict{fmt.Errorf("connector %s was removed and added again since the preview: look at it again", s.Name)}
 	case !s.IsPaged() && (s.ID == 0 || len(page.ids) == 0):
 		return Handled{}, NotFound{fmt.Errorf("connector %s has no message %d set aside", s.Name, s.ID)}
-	case len(page.ids) == 0 || s.DryRun:
-		return Handled{Messages: len(page.ids), Next: page.next}, nil
+	case s.DryRun:
+		return Handled{Messages: len(page.ids), Bound: bound{page.incarnation, page.last}.String(), Next: page.next}, nil
+	case len(page.ids) == 0:
+		return Handled{Next: page.next}, nil
 	}
 	if action == shoalpb.ConnectorCommand_ACTION_RETRY {
 		if page.keepWhatFits(); len(page.ids) == 0 {

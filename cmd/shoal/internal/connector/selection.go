@@ -3,6 +3,7 @@ package connector
 import (
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/topic"
@@ -26,6 +27,8 @@ type Selection struct {
 	Cursor string `json:"cursor,omitempty"`
 	// DryRun: only count the messages.
 	DryRun bool `json:"dry_run,omitempty"`
+	// Bound is that of a dry run. With it, the request leaves out the messages that were set aside since.
+	Bound string `json:"bound,omitempty"`
 }
 
 // IsPaged reports whether s goes through all messages, page by page.
@@ -36,10 +39,26 @@ func (s Selection) Check() error {
 	if s.IsPaged() == (s.ID != 0) || s.Cursor != "" && s.ID != 0 {
 		return errors.New("body: want either the id of a message or all, topic or reason, and no cursor with an id")
 	}
+	if _, ok := parseBound(s.Bound); !ok {
+		return errors.New("bound: want that of a dry run of the same request")
+	}
 	if err := topic.ValidateFilter(s.Topic); err != nil && s.Topic != "" {
 		return fmt.Errorf("topic: %w; want a Topic Filter such as plant/+/temperature", err)
 	}
 	return nil
+}
+
+// bound stands for the messages that a connector had set aside at one time. Each incarnation has IDs of its own.
+type bound struct{ incarnation, last uint64 }
+
+func (b bound) String() string { return fmt.Sprintf("%x.%d", b.incarnation, b.last) }
+
+func parseBound(text string) (b bound, ok bool) {
+	if text == "" {
+		return bound{last: math.MaxUint64}, true
+	}
+	_, err := fmt.Sscanf(text, "%x.%d", &b.incarnation, &b.last)
+	return b, err == nil && b.String() == text
 }
 
 func (s Selection) matches(r *shoalpb.RejectedMessage) bool {

@@ -24,6 +24,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/link"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/declared"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -74,6 +75,8 @@ type Definition = definition.History
 // Status describes a history.
 type Status struct {
 	Definition
+	// Revision changes with each field that a change can set. Only the answer about a single history has it.
+	Revision string `json:"revision,omitempty"`
 	// Declared: the configuration of the node that answers has it.
 	Declared bool `json:"declared,omitempty"`
 	// ManagedBy is the name of the apply that manages it, if one does.
@@ -184,7 +187,9 @@ func (s *Service) Status(ctx context.Context, name string) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	return s.statusOf(i), nil
+	x := s.statusOf(i)
+	x.Revision = types.RevisionOf(x.Definition)
+	return x, nil
 }
 
 // Add returns when the history gets the messages of all nodes.
@@ -215,6 +220,8 @@ type Change struct {
 	Time       *[]string `json:"time,omitempty"`
 	TimeFormat *string   `json:"time_format,omitempty"`
 	TimeZone   *string   `json:"time_zone,omitempty"`
+	// Revision: refuse the change if the history has another one by now.
+	Revision string `json:"revision,omitempty"`
 	// Force: allow limits that delete messages at once.
 	Force bool `json:"force,omitempty"`
 }
@@ -247,6 +254,9 @@ func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
 	}
 	was := s.statusOf(i)
 	d := was.Definition
+	if err := types.CheckRevision(c.Revision, types.RevisionOf(d), "history", c.Name); err != nil {
+		return was, Conflict{err}
+	}
 	d.MaxAgeSeconds, d.MaxBytes, d.Keys = *cmp.Or(c.MaxAgeSeconds, &d.MaxAgeSeconds), *cmp.Or(c.MaxBytes, &d.MaxBytes), c.keysAfter(d.Keys)
 	if c.Topics != nil {
 		d.Topics = c.Topics

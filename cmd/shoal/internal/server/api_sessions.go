@@ -12,13 +12,32 @@ import (
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // apiSessions implements api.Sessions.
 type apiSessions struct{ node *cluster.Node }
 
 func (a apiSessions) Session(ctx context.Context, client string) (*report.SessionDetails, error) {
-	return a.node.Session(ctx, client)
+	s, err := a.node.Session(ctx, client)
+	if s == nil || !s.Durable {
+		return s, err
+	}
+	if s.Revision = limitsRevision(s); s.Queued > 0 {
+		s.OldestSeconds = a.oldestSeconds(ctx, client)
+	}
+	return s, nil
+}
+
+// oldestSeconds returns the age of the first message of a queue, or nil if it gets none in time.
+func (a apiSessions) oldestSeconds(parent context.Context, client string) *uint64 {
+	ctx, cancel := context.WithTimeout(parent, lookUpTimeout)
+	defer cancel()
+	page, _ := a.node.Inventory.Queue(ctx, client, &shoalpb.QueueRequest{Limit: 1})
+	if len(page.GetMessages()) == 0 {
+		return nil
+	}
+	return new(page.Messages[0].AgeMs / 1000)
 }
 
 func (a apiSessions) Sessions(ctx context.Context, q api.Query) (report.Page[report.Session], error) {

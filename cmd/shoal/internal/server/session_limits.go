@@ -12,6 +12,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/admission"
 	"github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -23,6 +24,10 @@ import (
 
 // lookUpTimeout keeps a shard that has just lost its leader from holding up a health check.
 const lookUpTimeout = time.Second
+
+func limitsRevision(s *report.SessionDetails) string {
+	return types.RevisionOf(s.MaxQueued, s.MaxQueuedBytes, s.QueueOverflow)
+}
 
 // LimitSessions implements api.Sessions.
 func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.SetQueueLimits) (types.SessionsLimited, error) {

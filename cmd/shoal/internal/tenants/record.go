@@ -72,6 +72,10 @@ func describe(t *shoalpb.StoredTenant) types.Tenant {
 	}
 }
 
+func revisionOf(t *shoalpb.StoredTenant) string {
+	return types.RevisionOf(t.CreatedUs, t.Description, t.Disabled, limitsOf(t))
+}
+
 func namespaceOf(t *shoalpb.StoredTenant) *topic.Namespace {
 	return &topic.Namespace{Tenant: t.Name, Mountpoint: t.Mountpoint, CreatedUs: t.CreatedUs}
 }

@@ -116,7 +116,7 @@ func (s *Service) Show(ctx context.Context, name string) (types.Tenant, error) {
 		return types.Tenant{}, err
 	}
 	shown := describe(t)
-	shown.Usage = new(s.Usage.Of(t))
+	shown.Usage, shown.Revision = new(s.Usage.Of(t)), revisionOf(t)
 	return shown, nil
 }
 
@@ -181,6 +181,9 @@ func (s *Service) Change(ctx context.Context, c types.TenantChange) (types.Tenan
 		}
 		if old.Removing {
 			return nil, beingRemoved(c.Name)
+		}
+		if err := types.CheckRevision(c.Revision, revisionOf(old), "tenant", c.Name); err != nil {
+			return nil, refusal(users.Conflict, "%v", err)
 		}
 		if t = proto.CloneOf(old); c.Description != nil {
 			t.Description = *c.Description

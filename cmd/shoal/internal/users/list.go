@@ -74,8 +74,12 @@ func (s *Service) Show(ctx context.Context, q Query) (types.User, error) {
 		return types.User{}, err
 	}
 	shown := s.describe(q.Name, u)
-	shown.Note = s.filesNote([]string{q.Name}, alsoInFile)
+	shown.Note, shown.Revision = s.filesNote([]string{q.Name}, alsoInFile), revisionOf(u)
 	return shown, nil
+}
+
+func revisionOf(u *shoalpb.User) string {
+	return types.RevisionOf(u.CreatedMs, u.Description, append([]string{}, u.Groups...), u.ClientId, u.ExpiresMs, u.Disabled, u.Role, u.Tenant, u.Certificate)
 }
 
 // Groups returns a page of groups.

@@ -198,6 +198,9 @@ func (s *Service) Change(ctx context.Context, c types.UserChange) (types.UserRes
 	var leaving string
 	before := s.Logins.Cluster.Users()
 	r, err := s.edit(ctx, c.Name, func(u *shoalpb.User) error {
+		if err := types.CheckRevision(c.Revision, revisionOf(u), "user", c.Name); err != nil {
+			return refusal(Conflict, "%v", err)
+		}
 		old := proto.CloneOf(u)
 		changed, u.Certificate = u, nextPin(u.Certificate, pin)
 		// An operator who repeats a lock makes it their own, so that no apply lifts it.

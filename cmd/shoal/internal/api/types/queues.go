@@ -60,6 +60,8 @@ type QueueSelection struct {
 	Connector string `json:"connector,omitempty"`
 	// DryRun: only say what would be deleted.
 	DryRun bool `json:"dry_run,omitempty"`
+	// Bound is that of a dry run. With it, the request deletes no message that the dry run has not counted.
+	Bound string `json:"bound,omitempty"`
 }
 
 // QueueCut is the body of a request to remove the old messages of a queue.
@@ -75,6 +77,8 @@ type QueueRemoval struct {
 	// Left is how many messages stay in the queue.
 	Left   uint64 `json:"left"`
 	DryRun bool   `json:"dry_run"`
+	// Bound stands for the messages that a dry run has found.
+	Bound string `json:"bound,omitempty"`
 	// Topic is that of the oldest message, if that is what is skipped.
 	Topic string `json:"topic,omitempty"`
 }
@@ -90,6 +94,8 @@ type SessionLimit struct {
 	MaxQueuedBytes *uint64 `json:"max_queued_bytes,omitempty"`
 	// QueueOverflow is the policy. If it is missing, each session keeps its own.
 	QueueOverflow string `json:"queue_overflow,omitempty" jsonschema:"enum=auto,enum=drop-oldest,enum=drop-new"`
+	// Revision, with client: refuse the change if the session has another one by now.
+	Revision string `json:"revision,omitempty"`
 	// Cursor is next of the last answer.
 	Cursor string `json:"cursor,omitempty"`
 }

@@ -19,6 +19,8 @@ type Tenant struct {
 	Limits   TenantLimits `json:"limits"`
 	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
 	ManagedBy string `json:"managed_by,omitempty"`
+	// Revision changes with each field that a change can set. Only the answer about a single tenant has it.
+	Revision string `json:"revision,omitempty"`
 	// Usage is left out of the answer to a change.
 	Usage *TenantUsage `json:"usage,omitempty"`
 }
@@ -43,6 +45,8 @@ type TenantChange struct {
 	Description *string      `json:"description,omitempty"`
 	Disabled    *bool        `json:"disabled,omitempty"`
 	Limits      TenantLimits `json:"limits,omitzero"`
+	// Revision: refuse the change if the tenant has another one by now.
+	Revision string `json:"revision,omitempty"`
 }
 
 // TenantRemoval is a request to remove a tenant with all that it has.

@@ -26,6 +26,8 @@ type User struct {
 	Tenant string `json:"tenant,omitempty"`
 	// ManagedBy is the name of the apply that manages it. The next one undoes a change by hand.
 	ManagedBy string `json:"managed_by,omitempty"`
+	// Revision changes with each field that a change can set. Only the answer about a single user has it.
+	Revision string `json:"revision,omitempty"`
 	// Limits are those of the user or its group. Only the answer about a single user has them.
 	Limits []UserLimit `json:"limits,omitempty"`
 	// Note is something that the operator should know.
@@ -117,6 +119,8 @@ type UserChange struct {
 	// Certificate is the SHA-256 fingerprint of the only certificate that stands for the user, none or any. An empty text
 	// changes nothing.
 	Certificate string `json:"certificate,omitempty"`
+	// Revision: refuse the change if the user has another one by now.
+	Revision string `json:"revision,omitempty"`
 }
 
 // NewSecret: without password and hash, a secret is generated.

@@ -196,6 +196,9 @@ func (a *apiClient) send(ctx context.Context, what, method, path string, body an
 		if detail := problemDetail(text); strings.HasPrefix(detail, "the API has no ") || detail == "404 page not found" {
 			return nil, fmt.Errorf("%s: the node at %s is older than this command: upgrade it (%s)", what, addr, detail)
 		}
+		if resp.StatusCode == http.StatusNotFound {
+			return nil, notFoundError{errors.New(problemDetail(text))}
+		}
 		return nil, errors.New(problemDetail(text))
 	default:
 		err := fmt.Errorf("%s: %s answers %s: %s", what, addr, resp.Status, problemDetail(text))
@@ -260,6 +263,9 @@ func (a *apiClient) inFlagTerms(detail string) string {
 // unreachableError is the error if a node does not answer, or cannot at the moment. Another node
 // may answer, or the same one later.
 type unreachableError struct{ error }
+
+// notFoundError means that the cluster lacks what a request names.
+type notFoundError struct{ error }
 
 // explainHTTPError removes the method and URL that http.Client adds to an error, because our errors
 // name the request themselves. It adds what the user can do.

@@ -21,28 +21,35 @@ func setAsideCommand(verb, short, long, done string) *cobra.Command {
 	cmd.Flags().StringVar(&flags.Topic, "topic", "", "instead of IDs: the messages whose topic matches this Topic Filter")
 	cmd.Flags().StringVar(&flags.Reason, "reason", "", "instead of IDs: the messages whose reason contains this text")
 	cmd.Flags().BoolVar(&flags.DryRun, "dry-run", false, "only count the messages")
+	cmd.Flags().StringVar(&flags.Bound, "bound", "", "take only what the --dry-run that printed this has counted")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		for _, name := range []string{"topic", "reason"} {
 			if f := cmd.Flag(name); f.Changed && f.Value.String() == "" { // an unset shell variable must not select more
 				return cli.Usage(fmt.Errorf("--%s is empty; give it a value, or leave it out", name))
 			}
 		}
+		if err := checkBoundFlag(cmd); err != nil {
+			return err
+		}
 		flags.Name = args[0]
 		left, err := setAsideSelections(flags, args[1:])
 		if err != nil {
 			return cli.Usage(err)
 		}
-		count := 0
+		count, bound := 0, ""
 		for len(left) > 0 && err == nil {
 			var h connector.Handled
 			err = a.call(cmd.Context(), verb+" messages", http.MethodPost, "/api/v1/connector/"+verb, left[0], &h)
-			if count, left[0].Cursor = count+h.Messages, h.Next; h.Next == "" {
+			if count, bound, left[0].Cursor = count+h.Messages, h.Bound, h.Next; h.Next == "" {
 				left = left[1:]
 			}
 		}
 		switch {
 		case flags.DryRun && err == nil:
 			fmt.Fprintf(cmd.OutOrStdout(), "%d would be %s\n", count, done)
+			if flags.IsPaged() && count > 0 {
+				printNote(cmd, boundHint("replace --dry-run with ", bound))
+			}
 		case !flags.DryRun && (err == nil || count > 0):
 			fmt.Fprintf(cmd.OutOrStdout(), "%d %s\n", count, done)
 		}

@@ -9,7 +9,6 @@ import (
 	"math"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"text/tabwriter"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
@@ -63,24 +61,8 @@ connectors, and a client that connects while the command runs.`, "deleted")
 	cmd.Flags().String("user", "", "instead of CLIENT: every session of this user")
 	cmd.Flags().Duration("offline-for", 0, "only clients that have been offline for this long, such as 30d")
 	cmd.Flags().Bool("dry-run", false, "list the sessions, and delete none")
+	cmd.Flags().String("bound", "", "delete only the sessions of the --dry-run that printed this, or none if they differ")
 	return cmd
-}
-
-// listToDelete prints the sessions that a deletion with the parameters q would end.
-func (a *apiClient) listToDelete(ctx context.Context, out io.Writer, q url.Values) error {
-	all, err := fetchList[report.Session](ctx, a, "sessions", q, "", math.MaxInt)
-	if err != nil {
-		return err
-	}
-	list := slices.DeleteFunc(all.Items, func(s report.Session) bool { return session.IsConnector(s.Client) })
-	var queued uint64
-	for _, s := range list {
-		queued += s.Queued
-	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	writeSessions(w, list)
-	fmt.Fprintf(w, "\n%d would be deleted, with %d queued messages\n", len(list), queued)
-	return cmp.Or(w.Flush(), missingShardsError(all.Missing))
 }
 
 func subscriptionCommand() *cobra.Command {
@@ -319,7 +301,11 @@ func deleteCommand(use, kind, short, long, done string) *cobra.Command {
 		if dryRun := cmd.Flag("dry-run"); dryRun != nil && dryRun.Value.String() == "true" {
 			return a.listToDelete(cmd.Context(), cmd.OutOrStdout(), q)
 		}
-		count, err := a.deleteAll(cmd.Context(), cmd.Name()+" "+kind, kind, q)
+		deleteAll := a.deleteAll
+		if bound := cmd.Flag("bound"); bound != nil && bound.Changed {
+			deleteAll = a.deleteListed
+		}
+		count, err := deleteAll(cmd.Context(), cmd.Name()+" "+kind, kind, q)
 		if err == nil || count > 0 {
 			fmt.Fprintf(cmd.OutOrStdout(), "%d %s\n", count, done)
 		}

@@ -160,7 +160,11 @@ type queueRequest struct {
 func withQueueRemoval(cmd *cobra.Command, request func(types.QueueSelection) queueRequest) *cobra.Command {
 	a, whose, output := apiFlags(cmd), queueFlags(cmd), cli.OutputFlag(cmd, "text")
 	force := cmd.Flags().Bool("force", false, "confirm that the messages are deleted for good")
+	cmd.Flags().StringVar(&whose.Bound, "bound", "", "with --force: delete only what the run that printed this has counted")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if err := checkBoundFlag(cmd); err != nil {
+			return err
+		}
 		whose.DryRun = !*force
 		q := request(*whose)
 		var r types.QueueRemoval
@@ -182,7 +186,7 @@ func withQueueRemoval(cmd *cobra.Command, request func(types.QueueSelection) que
 			return err
 		})
 		if err == nil && r.DryRun && r.Messages > 0 { // a script must not take this for success
-			err = cli.Usage(errors.New("nothing was changed: add --force to delete them"))
+			err = cli.Usage(errors.New("nothing was changed: add --force to delete them" + boundHint(", and ", r.Bound)))
 		}
 		return err
 	}

@@ -50,6 +50,9 @@ func writeSession(out io.Writer, s *report.SessionDetails) error {
 		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, readsHistory))
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
 		fmt.Fprintf(w, "dropped\t%s (%s)\n", droppedText(s.Dropped, readsHistory), s.QueueOverflow)
+		if s.OldestSeconds != nil {
+			fmt.Fprintf(w, "oldest\t%s\n", secondsText(*s.OldestSeconds))
+		}
 		if s.FullInSeconds != nil {
 			fmt.Fprintf(w, "full in\t%s\n", secondsText(*s.FullInSeconds))
 		}

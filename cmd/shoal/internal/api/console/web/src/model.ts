@@ -584,6 +584,8 @@ export interface SessionDetails {
   max_queued_messages: number;
   max_queued_bytes: number;
   queue_overflow: "auto" | "drop-oldest" | "drop-new" | "reject" | "block";
+  oldest_seconds?: number;
+  revision?: string;
   connection?: Connection;
   filters: Subscription[];
 }
@@ -817,6 +819,7 @@ export interface History {
   time_format?: string;
   time_zone?: string;
   for_topics?: HistoryTopicKeys[];
+  revision?: string;
   declared?: boolean;
   managed_by?: string;
   shard: string;
@@ -1205,6 +1208,7 @@ export interface User {
   certificate?: string;
   tenant?: string;
   managed_by?: string;
+  revision?: string;
   limits?: UserLimit[];
   note?: string;
 }
@@ -1229,6 +1233,7 @@ export interface Tenant {
   removing?: boolean;
   limits: TenantLimits;
   managed_by?: string;
+  revision?: string;
   usage?: TenantUsage;
 }
 export interface TenantLimits {
@@ -1488,6 +1493,7 @@ export interface QueueRemoval {
   to?: string;
   left: number;
   dry_run: boolean;
+  bound?: string;
   topic?: string;
 }
 export interface RetainedPreviews {
@@ -1588,6 +1594,7 @@ export interface Skipped {
 }
 export interface SetAsideHandled {
   messages: number;
+  bound?: string;
   next?: string;
 }
 export interface Published {
@@ -1697,6 +1704,7 @@ export interface HistoryChange {
   time?: string[];
   time_format?: string;
   time_zone?: string;
+  revision?: string;
   force?: boolean;
 }
 export interface HistoryRemoval {
@@ -1816,12 +1824,14 @@ export interface QueueCut {
   client?: string;
   connector?: string;
   dry_run?: boolean;
+  bound?: string;
   older_than: string;
 }
 export interface QueueSelection {
   client?: string;
   connector?: string;
   dry_run?: boolean;
+  bound?: string;
 }
 export interface ReplayCancellation {
   client: string;
@@ -1856,6 +1866,7 @@ export interface SessionLimit {
   max_queued_messages?: number;
   max_queued_bytes?: number;
   queue_overflow?: "auto" | "drop-oldest" | "drop-new";
+  revision?: string;
   cursor?: string;
 }
 export interface SetAsideSelection {
@@ -1866,6 +1877,7 @@ export interface SetAsideSelection {
   reason?: string;
   cursor?: string;
   dry_run?: boolean;
+  bound?: string;
 }
 export interface Skip {
   name: string;
@@ -1876,6 +1888,7 @@ export interface TenantChange {
   description?: string;
   disabled?: boolean;
   limits?: TenantLimits;
+  revision?: string;
 }
 export interface TenantRemoval {
   name: string;
@@ -1893,4 +1906,5 @@ export interface UserChange {
   role?: string;
   tenant?: string;
   certificate?: string;
+  revision?: string;
 }
