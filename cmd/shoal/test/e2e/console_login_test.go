@@ -103,7 +103,7 @@ func TestConsoleLogin(t *testing.T) {
 	reopen()
 	p.shows(".foot", "ann, role operate")
 	got := slices.DeleteFunc(offered(), func(name string) bool { return name == "Forget…" || name == "Disconnect…" }) // they depend on the device's state
-	if want := []string{"Ban…", "Delete…", "Drain…", "End…", "Pause…", "Publish here…", "Publish…", "Trace", "Trace this topic", "Trace…"}; !slices.Equal(got, want) {
+	if want := []string{"Ban…", "Change…", "Delete…", "Drain…", "End…", "Pause…", "Publish here…", "Publish…", "Trace", "Trace this topic", "Trace…"}; !slices.Equal(got, want) {
 		t.Errorf("the role operate is offered %q, want %q", got, want)
 	}
 

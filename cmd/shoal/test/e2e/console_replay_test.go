@@ -39,6 +39,8 @@ func TestConsoleReplaysAHistory(t *testing.T) {
 	p.shows("dialog", "subscribes to none of these topics")
 	p.fill("Topic Filters, with commas", "plant/press, plant/oven")
 	p.click("Start replay")
+	p.shows("dialog", "The replay is complete only from") // the history is younger than the range
+	p.click("Close")
 	p.shows(".replay", "until the client is connected")
 	p.shows(".replay", "plant/press, plant/oven")
 	p.shows(".replay", "at most 3")
@@ -50,6 +52,7 @@ func TestConsoleReplaysAHistory(t *testing.T) {
 	app = connect()
 	fillIn("")
 	p.click("Start replay")
+	p.click("Close")
 	for i := range 3 {
 		app.ExpectPublish("plant/press", fmt.Sprint(i))
 	}

@@ -1,11 +1,15 @@
 import type { VNode } from "preact";
 import { post } from "./api.js";
-import { Choice, FormDialog, Input, type Values } from "./form.tsx";
+import { Choice, FormDialog, Input, Question, type Values } from "./form.tsx";
+import { exact } from "./text.tsx";
 
 async function ban(v: Values): Promise<undefined> {
   const kind = v.text("kind");
-  await post("bans", { [kind]: kind === "address" ? v.text("who").trim() : v.text("who"), seconds: Number(v.text("seconds")), reason: v.text("reason") });
-  return undefined;
+  const typed = v.text("who");
+  const send = async (who: string): Promise<undefined> => void await post("bans", { [kind]: who, seconds: Number(v.text("seconds")), reason: v.text("reason") });
+  if (kind === "address" || typed === typed.trim()) return send(typed.trim());
+  throw new Question(`${exact(typed)} begins or ends with a space, so a ban of it does not apply to the name without`,
+    [typed.trim(), typed].filter(Boolean).map((who) => [`Ban ${exact(who)}`, () => send(who)]));
 }
 
 // Ban is the form for a new ban, which may begin with a client.

@@ -5,6 +5,7 @@ import { seconds, visible } from "./format.js";
 import { Confirm, More, Page, Scroll } from "./parts.jsx";
 import { may } from "./role.ts";
 import { Count, Th, useTable } from "./table.tsx";
+import { exact } from "./text.tsx";
 
 const columns = { banned: (b) => b.client ?? b.address ?? b.user, node: (b) => b.node, ends: (b) => b.ends_seconds };
 
@@ -15,7 +16,7 @@ export function Bans() {
   const list = useTable("bans", {}, columns);
   const [banning, setBanning] = useState(false);
   const [asked, setAsked] = useState();
-  const what = (b) => visible(b.client ?? b.address ?? b.user);
+  const what = (b) => exact(b.client ?? b.address ?? b.user);
   const reason = (b) => (b.limit === "operator" ? `${b.by} has banned ${b.user ? "this user" : "it"}${b.reason ? `: ${visible(b.reason)}` : ""}` : reasons[b.limit] ?? b.limit);
   return (
     <Page title="Bans" intro="A node bans clients and addresses for a while if they exceed a limit. Operators ban them on all nodes." actions={<><button onClick={list.reload}>Refresh</button>{may("operate") && <button onClick={() => setBanning(true)}>Ban…</button>}</>}>

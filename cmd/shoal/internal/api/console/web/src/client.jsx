@@ -4,24 +4,17 @@ import { Ban } from "./ban.tsx";
 import { Chart } from "./chart.jsx";
 import { ends } from "./clients.jsx";
 import { Activity, LastPublish, LatestConnection, useDevices } from "./device.tsx";
-import { brief, bytes, count, plural, seconds, visible } from "./format.js";
+import { brief, count, plural, seconds, visible } from "./format.js";
 import { ProblemsOf } from "./health.tsx";
 import { href, usePoll } from "./hooks.js";
 import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
+import { overflows, SessionLimits } from "./session_limits.tsx";
 import { SomeReadings } from "./some_readings.tsx";
-import { ofLimit, timeLeft } from "./queue.ts";
+import { bytesOfLimit, ofLimit, timeLeft } from "./queue.ts";
 import { Replay } from "./replay.tsx";
 import { may, ownTenant } from "./role.ts";
-import { notes } from "./text.tsx";
-
-const overflows = {
-  auto: "the oldest message makes room at a limit that is set; otherwise publishers are refused or wait",
-  "drop-oldest": "the oldest message makes room for a new one",
-  "drop-new": "new messages are dropped",
-  reject: "new messages are dropped, and their publishers are told",
-  block: "publishers wait",
-};
+import { exact, notes } from "./text.tsx";
 
 // Client shows what one client has done, its connection and its session.
 export function Client({ route, health }) {
@@ -39,10 +32,11 @@ export function Client({ route, health }) {
     {may("operate") && <button onClick={() => setAsked("ban")}>Ban…</button>}
     {session?.node && may("operate") && <button onClick={() => setAsked("disconnect")}>Disconnect…</button>}
     {device?.first_seen && device.state !== "connected" && may("operate") && <button onClick={() => setAsked("forget")}>Forget…</button>}
+    {session?.durable && !session.node && !client.startsWith("$connector/") && may("admin") && <button onClick={() => setAsked("limits")}>Queue limits…</button>}
     {session && may("admin") && <button class="danger" onClick={() => setAsked("delete")}>Delete session…</button>}
   </>;
   return (
-    <Page title={visible(client)} actions={actions} intro={<>{device?.description && <><bdi class="described">{visible(device.description)}</bdi> · </>}<a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
+    <Page title={exact(client)} actions={actions} intro={<>{device?.description && <><bdi class="described">{visible(device.description)}</bdi> · </>}<a href={href("devices")}>All devices</a> · <a href={href("clients")}>All sessions</a></>}>
       {error && !gone ? <Stale error={error} at={at} /> : <Stale {...devices} />}
       {notes(devices.data?.note)}
       <ProblemsOf health={health} kind="client" name={client} />
@@ -62,6 +56,7 @@ export function Client({ route, health }) {
           <p>This deletes its times and counts, for a device that is out of service. Its user and its session stay.</p>
         </Confirm>
       )}
+      {asked === "limits" && <SessionLimits session={s} close={close} />}
       {asked === "ban" && <Ban client={client} close={close} />}
       {asked === "disconnect" && (
         <Confirm title="Disconnect this client?" action="Disconnect" close={close} run={() => remove("clients", { client })}>
@@ -70,7 +65,7 @@ export function Client({ route, health }) {
       )}
       {asked === "delete" && (
         <Confirm title="Delete this session?" action="Delete session" danger close={close} run={() => remove("sessions", { client })}>
-          <p>This deletes {count(s.filters.length)} subscriptions and {count(s.queued)} queued messages for good. {s.node && "The client is disconnected, and may connect again."}</p>
+          <p>This deletes its {plural(s.filters.length, "subscription")} and its whole queue for good: {plural(s.queued, "message")} so far. {s.node && "The client is disconnected, and may connect again."}</p>
         </Confirm>
       )}
     </Page>
@@ -88,7 +83,8 @@ function Figures({ session: s, device: d }) {
       {d && <Tile label="Last publish" value={<LastPublish device={d} />} />}
       {d?.denied > 0 && <Tile label="Denied publishes" value={count(d.denied)} tone={d.being_denied ? "bad" : ""} />}
       {s?.durable && <>
-        <Tile label="Queued messages" value={brief(s.queued)} note={ofLimit(s.max_queued_messages) + bytes(s.queued_bytes) + timeLeft(s.full_in_seconds)} />
+        <Tile label="Queued messages" value={brief(s.queued)} note={ofLimit(s.max_queued_messages) + bytesOfLimit(s.queued_bytes, s.max_queued_bytes) + timeLeft(s.full_in_seconds)} />
+        {s.oldest_seconds !== undefined && <Tile label="Oldest message" value={seconds(s.oldest_seconds)} />}
         <Tile label="In flight" value={count(s.in_flight)} note={s.in_flight > 0 && "not acknowledged"} />
         <Tile label="Dropped messages" value={brief(s.dropped)} tone={s.dropped ? "bad" : ""} />
       </>}

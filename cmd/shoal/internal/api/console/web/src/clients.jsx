@@ -3,6 +3,7 @@ import { href, useFilters } from "./hooks.js";
 import { NodeFilter } from "./members.tsx";
 import { Field, More, Page, Scroll, Search, Text } from "./parts.jsx";
 import { Count, Th, useTable } from "./table.tsx";
+import { exact } from "./text.tsx";
 
 const ofDurable = (figure) => (s) => (s.durable ? s[figure] : undefined);
 const columns = {
@@ -12,13 +13,15 @@ const columns = {
 
 // A connector has a session, but the nodes do not count it as a connected client.
 const isConnector = (s) => s.client.startsWith("$connector/");
+// The dead letters of a connector are stored as a session below its name.
+const isDeadLetters = (s) => /^\$connector\/.*\//.test(s.client);
 
 export function Clients({ route }) {
   const { filters, set, type } = useFilters(route);
   const connectedOnly = filters.connected === "true" || Boolean(filters.node);
   const list = useTable("sessions", {
     prefix: filters.prefix, user: filters.user, node: filters.node, connected: filters.connected, backlog_gt: filters.queued,
-  }, columns, (s) => !connectedOnly || !isConnector(s));
+  }, columns, (s) => !isDeadLetters(s) && (!connectedOnly || !isConnector(s)));
   return (
     <Page title="Sessions" intro={<>Connected clients, and offline ones with a persistent session. <a href={href("devices")}>Devices</a> says when each was last seen.</>} actions={<button onClick={list.reload}>Refresh</button>}>
       <form class="filters" role="search" onSubmit={(e) => e.preventDefault()}>
@@ -71,7 +74,7 @@ function Row({ session: s }) {
   const figure = (n, text = count(n)) => (s.durable ? text : <span class="muted" title="Open the client to see what its node knows">–</span>);
   return (
     <tr>
-      <th scope="row" class="id"><a href={href("clients", s.client)}>{visible(s.client)}</a><small class="narrow muted">{s.address}</small></th>
+      <th scope="row" class="id"><a href={href("clients", s.client)}>{exact(s.client)}</a><small class="narrow muted">{s.address}</small></th>
       <td>{s.user ? <span class="id">{visible(s.user)}</span> : <span class="muted">{isConnector(s) ? "connector" : s.address ? "none" : "–"}</span>}</td>
       <td class="id address optional">{s.address ?? <span class="muted">–</span>}</td>
       <td>{s.node ? <><i class="dot leader small" /> {s.node}</> : <span class="muted">offline{s.away_seconds > 0 && ` ${seconds(s.away_seconds)}`}</span>}</td>

@@ -1,8 +1,9 @@
 // The forms that add, edit and remove a connector that is defined in the cluster.
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Answer, get, post, type PostPath } from "./api.js";
 import { Preview } from "./connector_preview.tsx";
+import { type Editable, saveEdits } from "./edit.ts";
 import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { href } from "./hooks.js";
 import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
@@ -81,7 +82,7 @@ const Keys = ({ of }: { of?: ConnectorDefinition }): VNode => (
 
 const Last = ({ filters }: { filters: (v: Values) => string[] }): VNode => (
   <>
-    <Check label="Save it even if the target is away or refuses" name="no-check" />
+    <Check label="Save it even if the target is away or refuses" name="no-check" flag="--no-check" />
     <Preview filters={filters} test={(v, message) => send("connector/test", v, message)} />
   </>
 );
@@ -127,11 +128,19 @@ export function AddConnector({ close }: { close: () => void }): VNode {
 
 export function EditConnector({ name, origin, topics = [], close }: { name: string; origin: Origin; topics?: string[]; close: () => void }): VNode {
   const [stored, setStored] = useState<{ data?: ConnectorDefinition; error?: string }>({});
-  // It is read once, so that the revision stays that of the text in the form.
+  // It is read once, so that it stays what the user has seen.
   useEffect(() => void get("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
-  const edit = async (v: Values): Promise<undefined> => {
+  const edit = async (v: Values): Promise<ComponentChildren> => {
     if (!stored.data) throw new Error("The definition has not been read");
-    await send("connector/edit", v, { revision: stored.data.revision, no_check: v.text("no-check") !== "" });
+    // A new secret must not go to a target that somebody else has set meanwhile.
+    const editable: Editable<ConnectorDefinition, { settings: string; secrets: string }> = {
+      read: () => get("connector/definition", { name }), fieldsOf: (d) => ({ settings: d.yaml, secrets: "" }), together: ["settings", "secrets"],
+    };
+    const typed = { settings: v.text("yaml"), secrets: Object.keys(draftOf(v).files ?? {}).join() };
+    return saveEdits(editable, stored.data, typed, async (edited, revision) => {
+      if (Object.keys(edited).length > 0) await send("connector/edit", v, { revision, no_check: v.text("no-check") !== "" });
+      return undefined;
+    });
   };
   return (
     <FormDialog title={`Edit ${name}`} action="Save" submit={edit} close={close}>
@@ -152,7 +161,7 @@ export function RemoveConnector({ name, origin, clashes, close }: { name: string
     <FormDialog title={`Remove ${name}?`} action="Remove" danger submit={remove} close={close}>
       {!clashes && <FromFile of={origin} />}
       <p>{clashes ? "Only the cluster's definition is deleted. The connector goes on with that in the files." : "Its definition, secrets and queue are deleted. Nothing changes in its target."}</p>
-      {!clashes && <Check label="Delete its queued and rejected messages" name="force" />}
+      {!clashes && <Check label="Delete its queued and rejected messages" name="force" flag="--force" />}
     </FormDialog>
   );
 }

@@ -1,12 +1,13 @@
 import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { AddConnector, EditConnector, RemoveConnector } from "./connector_form.tsx";
-import { bytes, clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
-import { href, useList, usePoll } from "./hooks.js";
+import { Blocked, DeadLetters } from "./dead_letters.tsx";
+import { clock, count, leaderless, list, plural, seconds, visible } from "./format.js";
+import { href, usePoll } from "./hooks.js";
 import { FileBadge, FromFile } from "./origin.tsx";
-import { Badge, Confirm, More, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
+import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
-import { ofLimit } from "./queue.ts";
+import { bytesOfLimit, ofLimit } from "./queue.ts";
 import { may } from "./role.ts";
 import { Th, useSort } from "./table.tsx";
 
@@ -26,7 +27,7 @@ const fullIn = (c) => (c.full_in_seconds === undefined ? "–" : seconds(c.full_
 const Problems = ({ of: c }) => (
   <>
     {c.reason && <Notice tone={tones[c.state]}>{c.name} is {c.state}: {visible(c.reason)}{c.waiting_since && `, since ${clock(Date.parse(c.waiting_since))}`}.</Notice>}
-    {c.blocked_by?.suspect && <Notice>{c.name} waits at a message on {visible(c.blocked_by.topic)}. If only that one fails, set it aside with <code>shoal connector skip {c.name} {c.blocked_by.id}</code>.</Notice>}
+    <Blocked of={c} />
     {c.notices?.map((n) => <Notice key={n.text} tone={n.level === "note" ? "" : "warn"}>{c.name}: {visible(n.text)}.</Notice>)}
     {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}
     {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")}, because its queue was full.</Notice>}
@@ -89,7 +90,7 @@ export function Connector({ route: { item: name } }) {
       {c.in_cluster && may("admin") && <button onClick={() => setAsked("remove")}>Remove…</button>}
     </>
   );
-  const steer = async () => void (await post(`connector/${asked}`, { name }));
+  const steer = async () => void (await post(asked === "pause" ? "connector/pause" : "connector/resume", { name }));
   return (
     <Page title={visible(name)} intro={<><a href={href("connectors")}>All connectors</a>{c?.topics && <>. It gets the messages of {visible(list(c.topics))}.</>}</>} actions={actions}>
       <Stale {...poll} />
@@ -99,7 +100,7 @@ export function Connector({ route: { item: name } }) {
           <Problems of={c} />
           <dl class="tiles">
             <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
-            <Tile label="Queued" value={count(c.queued)} note={ofLimit(c.max_queued, count, "; ") + bytes(c.queued_bytes)} />
+            <Tile label="Queued" value={count(c.queued)} note={ofLimit(c.max_queued, count, "; ") + bytesOfLimit(c.queued_bytes, c.max_queued_bytes)} />
             {c.history && <Tile label="Unread in the history" value={count(c.history_unread ?? 0)} note="of any topic" />}
             <Tile label="Oldest" value={oldest(c)} />
             <Tile label="Full in" value={fullIn(c)} />
@@ -107,7 +108,7 @@ export function Connector({ route: { item: name } }) {
           </dl>
           {c.history && <Notice tone="plain">It reads its messages from history <a href={href("histories", c.history)}>{c.history}</a>.{c.rewinding && " It is rewinding: it writes a range again."}</Notice>}
           {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}
-          {c.set_aside > 0 && may("read") && <SetAside name={name} changed={poll.reload} />}
+          {may("read") && <DeadLetters key={"dead " + name} name={name} total={c.set_aside} changed={poll.reload} />}
           {may("read") && <Queue key={name} of={{ connector: name }} />}
         </>
       )}
@@ -119,50 +120,5 @@ export function Connector({ route: { item: name } }) {
         </Confirm>
       )}
     </Page>
-  );
-}
-
-// shownCharacters is how much of a payload the table shows.
-const shownCharacters = 60;
-
-function payload(m) {
-  if (m.payload_base64) return "(not text)";
-  const text = m.payload ?? "";
-  return visible(text.slice(0, shownCharacters)) + (text.length > shownCharacters ? "…" : "");
-}
-
-// SetAside lists the messages that the target has rejected.
-function SetAside({ name, changed }) {
-  const messages = useList("connector/set-aside", { name });
-  const [asked, setAsked] = useState(false);
-  const retry = async () => {
-    let cursor;
-    do cursor = (await post("connector/retry", { name, all: true, cursor })).next;
-    while (cursor);
-  };
-  return (
-    <section>
-      <h2>Dead letters</h2>
-      {may("operate") && <p class="toolbar"><button onClick={() => setAsked(true)}>Send all again…</button></p>}
-      {messages.items.length > 0 && <Scroll label="Dead letters">
-        <table>
-          <thead><tr><th scope="col" class="number">ID</th><th scope="col">Topic</th><th scope="col" class="optional">Payload</th><th scope="col">Reason</th></tr></thead>
-          <tbody>{messages.items.map((m) => (
-            <tr key={m.id}>
-              <th scope="row" class="number">{m.id}</th>
-              <td class="id">{visible(m.topic)}</td>
-              <td class="id optional">{payload(m)}</td>
-              <td>{visible(m.reason)}</td>
-            </tr>
-          ))}</tbody>
-        </table>
-      </Scroll>}
-      <More list={messages} none="There are no dead letters any more." />
-      {asked && (
-        <Confirm title="Send all messages again?" action="Send again" run={retry} close={() => (setAsked(false), messages.reload(), changed())}>
-          <p>They go to the end of the queue. Those that the target still rejects become dead letters again.</p>
-        </Confirm>
-      )}
-    </section>
   );
 }

@@ -4,9 +4,10 @@ import { csv } from "./csv.ts";
 import { shown } from "./decode.ts";
 import { fullName, rowName } from "./fields.ts";
 import { count, seconds } from "./format.js";
+import { HistoryGaps } from "./history_gaps.tsx";
 import { href } from "./hooks.js";
 import type { Message } from "./messages.ts";
-import type { History, HistoryGap } from "./model.ts";
+import type { History } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { Notice } from "./parts.jsx";
 import { usePast } from "./past.ts";
@@ -47,17 +48,6 @@ function rowsOf(points: Map<string, Point[]>, topic: string, device: string): st
 function mixedItems(points: Point[]): string[] {
   const items = [...new Set(points.map((p) => p.item))];
   return items.length > 1 || points.some((p) => p.mixed) ? items.filter((item) => item !== undefined) : [];
-}
-
-// Gaps says from when a chart that ends at to is complete, and why not before.
-function Gaps({ gaps, to }: { gaps: HistoryGap[]; to: number }): VNode {
-  const endOf = (g: HistoryGap): number => (g.until ? Date.parse(g.until) : Infinity);
-  const when = (g: HistoryGap): string => {
-    if (!g.since) return g.until ? `Before ${moment(endOf(g))}` : "In all of this time";
-    return g.until ? `From ${moment(Date.parse(g.since))} to ${moment(endOf(g))}` : `Since ${moment(Date.parse(g.since))}`;
-  };
-  const end = Math.max(...gaps.map(endOf));
-  return <Notice>{end <= to ? `The chart is complete only from ${moment(end)}.` : "The chart is incomplete."}{gaps.map((g) => ` ${when(g)}: ${shown(g.text, 300)}.`)}</Notice>;
 }
 
 interface Props {
@@ -103,7 +93,7 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
       {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
       {lines.length > maxLines && <Notice>The chart has {maxLines} of {count(lines.length)} devices. Choose another one on the page <a href={href("readings", undefined, { filter: stored[0]?.topic })}>Readings</a>.</Notice>}
       {past.hasTooLate && <Notice>Some samples came too late to be placed by their time, and are missing.</Notice>}
-      {past.gaps.length > 0 && <Gaps gaps={past.gaps} to={to} />}
+      {past.gaps.length > 0 && <HistoryGaps of="chart" gaps={past.gaps} to={to} />}
       {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
       <p class="hint">
         {range.end !== undefined && `${moment(from)} to ${moment(to)}. `}

@@ -1,10 +1,11 @@
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import { get, post, Problem } from "./api.js";
+import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
+import { given, saveEdits } from "./edit.ts";
 import { EraseDialog } from "./erase.tsx";
 import { Check, FormDialog, Input, type Values } from "./form.tsx";
-import { bytes, count, leaderless, plural, seconds } from "./format.js";
+import { bytes, count, leaderless, seconds } from "./format.js";
 import { type Health, ProblemsOf } from "./health.tsx";
 import { KeysDialog, keysText } from "./history_keys.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
@@ -12,12 +13,11 @@ import type { History } from "./model.ts";
 import { FileBadge, FromFile } from "./origin.tsx";
 import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { useHistories } from "./past.ts";
-import { amountText, parseAmount, timeUnits, typedTimeUnits, type Units } from "./range.ts";
+import { amountText, parseAmount, timeUnits, typedTimeUnits } from "./range.ts";
 import { may } from "./role.ts";
+import { parseSize, sizeText } from "./size.ts";
 import { type Columns, Th, useSort } from "./table.tsx";
 import { date } from "./text.tsx";
-
-const sizeUnits: Units = [["TiB", 2 ** 40], ["GiB", 2 ** 30], ["MiB", 2 ** 20], ["KiB", 2 ** 10], ["B", 1]];
 
 const columns: Columns<History> = {
   name: (h) => h.name, messages: (h) => h.messages, size: (h) => h.bytes, oldest: (h) => (h.oldest ? -Date.parse(h.oldest) : undefined), age: (h) => h.max_age_seconds,
@@ -127,53 +127,72 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
         </dl>
       </>}
       {asked?.action === "change" && (
-        <FormDialog title={`Change ${name}`} action="Save" submit={(v) => changeHistory(name, v)} close={close}>
+        <FormDialog title={`Change ${name}`} action="Save" submit={(v) => changeHistory(asked.of, v)} close={close}>
           <FromFile of={asked.of} />
           <Definition of={asked.of} />
-          <Check label={forceLabel} name="force" />
+          <Check label="Delete messages that exceed the new limits" name="force" flag="--force" />
         </FormDialog>
       )}
       {asked?.action === "keys" && <KeysDialog history={name} filter="" close={close} />}
       {asked?.action === "remove" && (
         <Confirm title={`Remove ${name}?`} action="Remove" danger close={close} run={async () => void await post("history/remove", { name, force: true })}>
           <FromFile of={asked.of} />
-          <p>This deletes its {plural(asked.of.messages, "message")} on all nodes. Clients and connectors that read it get nothing more.</p>
+          <p>This deletes all its messages on all nodes: {count(asked.of.messages)} so far. Clients and connectors that read it get nothing more.</p>
         </Confirm>
       )}
     </Page>
   );
 }
 
-const Definition = ({ of }: { of: Pick<History, "topics" | "max_age_seconds" | "max_bytes"> }): VNode => (
-  <>
-    <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} required spellcheck={false} placeholder="plant/#" defaultValue={of.topics.join("\n")} /></Field>
-    <Input label="Maximum age" name="age" placeholder="no limit" defaultValue={of.max_age_seconds ? amountText(1000 * of.max_age_seconds, timeUnits) : ""} />
-    <Input label="Maximum size" name="size" placeholder="no limit" defaultValue={of.max_bytes === unlimited ? "" : amountText(of.max_bytes ?? 0, sizeUnits)} />
-    <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GiB. The size counts messages before compression. Without it, the disks are the limit.</p>
-  </>
-);
+type Defined = Pick<History, "topics" | "max_age_seconds" | "max_bytes">;
+type Fields = Record<"topics" | "maximum_age" | "maximum_size", string>;
 
-function definitionOf(v: Values): object {
-  const age = /^0?$/.test(v.text("age").trim()) ? 0 : parseAmount(v.text("age"), typedTimeUnits);
-  const size = /^(unlimited)?$/.test(v.text("size").trim()) ? unlimited : parseAmount(v.text("size"), sizeUnits);
-  if (age === undefined) throw new Error("The maximum age is not a time such as 12h or 7d");
-  if (!size) throw new Error("The maximum size is not a size such as 500MiB or 5GiB");
-  // Spaces are part of a Topic Filter.
-  return { topics: v.text("topics").split(/\r?\n/).filter((f) => f.trim()), max_age_seconds: Math.ceil(age / 1000), max_bytes: size };
+const fieldsOf = (h: Defined): Fields => ({
+  topics: h.topics.join("\n"),
+  maximum_age: h.max_age_seconds ? amountText(1000 * h.max_age_seconds, timeUnits) : "",
+  maximum_size: h.max_bytes === unlimited ? "" : sizeText(h.max_bytes ?? 0),
+});
+
+function Definition({ of }: { of: Defined }): VNode {
+  const f = fieldsOf(of);
+  return (
+    <>
+      <Field label="Topic Filters, one on each line" class="wide"><textarea name="topics" rows={3} required spellcheck={false} placeholder="plant/#" defaultValue={f.topics} /></Field>
+      <Input label="Maximum age" name="maximum_age" placeholder="no limit" defaultValue={f.maximum_age} />
+      <Input label="Maximum size" name="maximum_size" placeholder="no limit" defaultValue={f.maximum_size} />
+      <p class="hint">Write them as in 12h or 7d, and 500MiB or 5GB. The size counts messages before compression. Without it, the disks are the limit.</p>
+    </>
+  );
 }
 
-const forceLabel = "Delete messages that exceed the new limits";
+function maxSecondsOf(text: string): number {
+  const age = /^0?$/.test(text.trim()) ? 0 : parseAmount(text, typedTimeUnits);
+  if (age === undefined) throw new Error("The maximum age is not a time such as 12h or 7d");
+  return Math.ceil(age / 1000);
+}
 
-async function changeHistory(name: string, v: Values): Promise<undefined> {
-  try {
-    await post("history/change", { name, ...definitionOf(v), force: v.text("force") !== "" });
-  } catch (error) {
-    throw error instanceof Problem ? new Problem(error.status, error.message.replace("--force", `"${forceLabel}"`)) : error;
-  }
+function maxBytesOf(text: string): number {
+  const size = /^(unlimited)?$/.test(text.trim()) ? unlimited : parseSize("Maximum size", text);
+  if (size === 0) throw new Error("The maximum size is 0: leave it empty for no limit");
+  return size;
+}
+
+const requestOf = (f: Partial<Fields>): object => ({
+  topics: f.topics?.split("\n").filter((filter) => filter.trim()), // spaces are part of a Topic Filter
+  max_age_seconds: given(f.maximum_age, maxSecondsOf), max_bytes: given(f.maximum_size, maxBytesOf),
+});
+
+function changeHistory(seen: History, v: Values): Promise<ComponentChildren> {
+  const { name } = seen;
+  return saveEdits({ read: () => get("history", { name }), fieldsOf }, seen, v, async (edited, revision) => {
+    return void await post("history/change", { name, revision, ...requestOf(edited), force: v.text("force") !== "" });
+  });
 }
 
 export function AddHistory({ topics, close }: { topics: string[]; close: () => void }): VNode {
-  const add = async (v: Values): Promise<undefined> => void await post("histories", { name: v.text("name").trim(), ...definitionOf(v) });
+  const add = async (v: Values): Promise<undefined> => void await post("histories", {
+    name: v.text("name").trim(), ...requestOf({ topics: v.text("topics"), maximum_age: v.text("maximum_age"), maximum_size: v.text("maximum_size") }),
+  });
   return (
     <FormDialog title="Add a history" action="Add" submit={add} close={close}>
       <Input label="Name" name="name" required wide defaultValue={topics[0]?.replace(/[^\w.-]+/g, "-").slice(0, 64)} />

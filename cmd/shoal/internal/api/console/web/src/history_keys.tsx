@@ -1,10 +1,11 @@
 // The dialog in which an administrator picks the device and the time from real payloads, and sees the rows that result.
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
+import { saveEdits } from "./edit.ts";
 import { fullName, rowName, textOf } from "./fields.ts";
-import { FormDialog, Input, messageOf } from "./form.tsx";
+import { FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count, plural, seconds } from "./format.js";
 import { usePoll } from "./hooks.js";
 import type { History, HistoryMember, HistoryPreview, HistoryPreviewRow, HistoryTopicKeys } from "./model.ts";
@@ -35,6 +36,21 @@ function Inherited({ history, filter, own }: { history: History; filter: string;
   return <>{line("device")}{line("time")}</>;
 }
 
+const fieldsOf = (k: Required<Keys>): Record<keyof Keys, string> => ({ device: k.device.join(" or "), time: k.time.join(" or "), time_format: k.time_format, time_zone: k.time_zone });
+
+// saveKeys saves what is picked for the topics of a filter.
+function saveKeys(seen: History, filter: string, picked: Keys): Promise<ComponentChildren> {
+  const { name } = seen;
+  const keys = { ...savedKeys(seen, filter), ...picked };
+  return saveEdits(
+    { read: () => get("history", { name }), fieldsOf: (h) => fieldsOf(savedKeys(h, filter)), together: ["time", "time_format", "time_zone"] }, seen, fieldsOf(keys),
+    async (edited, revision) => {
+      if (Object.keys(edited).length === 0) throw new Error("There is nothing to save: these topics have this device and time already");
+      return void await post("history/change", { name, for: filter, revision, ...Object.fromEntries(Object.entries(keys).filter(([key]) => key in edited)) });
+    },
+  );
+}
+
 // partsOf splits a device of several members, such as deviceId+ch.
 const partsOf = (device: string[]): string[] => [...new Set(device.flatMap((path) => path.match(/(?:\\.|[^+\\])+/gs) ?? []))];
 
@@ -54,17 +70,22 @@ export function KeysDialog({ close, ...initial }: { history: string; filter: str
   const [filter, setFilter] = useState(initial.filter);
   const [picked, setPicked] = useState<Keys>({});
   const history = usePoll((signal) => get("history", { name }, signal), never, []);
-  const keys = { ...savedKeys(history.data, filter), ...picked };
+  const [seen, setSeen] = useState<History>(); // the poll reads again when the page becomes visible
+  if (history.data && !seen) setSeen(history.data);
+  const keys = { ...savedKeys(seen, filter), ...picked };
   const change = { name, for: filter, ...picked };
   const pick = (more: Keys): void => setPicked({ ...picked, ...more });
   const preview = usePoll(() => post("history/preview", change), never, [JSON.stringify(change)]);
   const [last, setLast] = useState<HistoryPreview>(); // the members stay while the next preview is on its way
   if (preview.data && preview.data !== last) setLast(preview.data);
-  const save = async (): Promise<undefined> => void await post("history/change", change);
+  const save = async (v: Values): Promise<ComponentChildren> => {
+    if (!seen) throw history.error ?? new Error("The history has not been read yet");
+    return saveKeys(seen, v.text("filter"), picked);
+  };
   return (
     <FormDialog title={`Device and time in history ${name}`} action="Save" submit={save} close={close}>
-      <Input onKeyDown={previewOnEnter} label="For the topics of this Topic Filter" placeholder="all topics of the history" defaultValue={initial.filter} wide
-        onChange={(e) => { setFilter(e.currentTarget.value); setPicked({}); }} />
+      <Input onKeyDown={previewOnEnter} label="For the topics of this Topic Filter" name="filter" placeholder="all topics of the history" defaultValue={initial.filter} wide
+        onChange={(e) => setFilter(e.currentTarget.value)} />
       <FromFile of={history.data} />
       {filter && history.data && <Inherited history={history.data} filter={filter} own={keys} />}
       {last?.messages === 0 && <Notice>No recent message matches. The device and the time do not apply to Sparkplug B.</Notice>}

@@ -1,5 +1,4 @@
 import { useCallback, useLayoutEffect, useRef, useState } from "preact/hooks";
-import { get } from "./api.js";
 
 // All effects of the console are layout effects. Others run only after the browser has drawn:
 // what a user typed or pressed before that would be erased or missed.
@@ -38,38 +37,6 @@ export function usePoll(load, every, deps) {
     };
   }, deps);
   return { ...state, reload: useCallback(() => again.current(), []) };
-}
-
-// A page of the API may be short, because its work is limited, so useList reads pages until it
-// has this many more rows.
-const rowsAtOnce = 100;
-
-// useList reads a list of the API. more reads further rows, reload begins again.
-export function useList(path, params) {
-  const [state, setState] = useState({ items: [], loading: true });
-  const current = useRef(new AbortController());
-  const read = async (items, cursor, missing = []) => {
-    current.current.abort();
-    const stop = (current.current = new AbortController());
-    const enough = items.length + rowsAtOnce;
-    setState((s) => ({ items: items.length ? items : s.items, loading: true })); // old rows stay until there are new ones
-    try {
-      do {
-        const page = await get(path, { ...params, cursor, limit: enough - items.length }, stop.signal);
-        items = items.concat(page.items);
-        cursor = page.next;
-        missing = missing.concat(page.missing ?? []);
-        if (!stop.signal.aborted) setState({ items, missing, next: cursor, loading: Boolean(cursor) && items.length < enough });
-      } while (cursor && items.length < enough && !stop.signal.aborted);
-    } catch (error) {
-      if (!stop.signal.aborted) setState({ items, missing, next: cursor, error });
-    }
-  };
-  useLayoutEffect(() => {
-    read([]);
-    return () => current.current.abort();
-  }, [path, JSON.stringify(params)]);
-  return { ...state, more: () => read(state.items, state.next, state.missing), reload: () => read([]) };
 }
 
 // separator joins the values of exclude, the one parameter that a link repeats. No topic has this character.

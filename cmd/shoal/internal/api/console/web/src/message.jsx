@@ -4,17 +4,20 @@ import { bytes, seconds, visible } from "./format.js";
 import { href, usePoll } from "./hooks.js";
 import { Confirm, Notice, Page, Stale } from "./parts.jsx";
 import { PropertyFacts, RetainedPayload } from "./payload.tsx";
+import { ChangeRetained } from "./publish.tsx";
 import { may, unnamedPublisher } from "./role.ts";
 
 // Message shows the retained message of one topic.
 export function Message({ route }) {
   const topic = route.item;
   const { data: m, error, at, reload } = usePoll((signal) => get("retained/message", { topic }, signal), 5000, [topic]);
-  const [asked, setAsked] = useState(false);
+  const [asked, setAsked] = useState();
+  const close = () => (setAsked(), reload());
   const gone = error?.status === 404;
   const actions = <>
     <a class="button" href={href("topics", undefined, { topic })}>Watch live</a>
-    {m && !gone && may("operate") && <button class="danger" onClick={() => setAsked(true)}>Delete…</button>}
+    {m && !gone && may("operate") && <button onClick={() => setAsked("change")}>Change…</button>}
+    {m && !gone && may("operate") && <button class="danger" onClick={() => setAsked("delete")}>Delete…</button>}
   </>;
   return (
     <Page title={visible(topic)} actions={actions} intro={<a href={href("retained")}>All retained messages</a>}>
@@ -30,8 +33,9 @@ export function Message({ route }) {
           <PropertyFacts properties={m.properties} />
         </dl>
       </>}
-      {asked && (
-        <Confirm title="Delete this retained message?" action="Delete" danger close={() => (setAsked(false), reload())} run={() => remove("retained", { filter: topic })}>
+      {asked === "change" && <ChangeRetained message={m} close={close} />}
+      {asked === "delete" && (
+        <Confirm title="Delete this retained message?" action="Delete" danger close={close} run={() => remove("retained", { filter: topic })}>
           <p>New subscribers will not get it. Present subscribers get an empty message, as from any client that deletes one.</p>
         </Confirm>
       )}

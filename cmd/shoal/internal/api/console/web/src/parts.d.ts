@@ -28,4 +28,4 @@ export function Field(props: Parent & { label: string; class?: string }): VNode;
 export function Text(props: InputHTMLAttributes<HTMLInputElement>): VNode;
 export function Search(props: InputHTMLAttributes<HTMLInputElement>): VNode;
 export function More(props: { list: List; none: string }): VNode;
-export function Confirm(props: Parent & { title: string; action: string; danger?: boolean; run: () => Promise<ComponentChildren | void>; close: () => void }): VNode;
+export function Confirm(props: Parent & { title: string; action?: string; danger?: boolean; run?: () => Promise<ComponentChildren | void>; close: () => void }): VNode;

@@ -82,7 +82,7 @@ export function More({ list, none }) {
   );
 }
 
-// Confirm asks before it calls run, and shows what run returns, or why it failed.
+// Confirm asks before it calls run, and shows what run returns, or why it failed. Without an action it only shows its children.
 export function Confirm({ title, action, danger, run, close, children }) {
   const dialog = useRef();
   const [state, setState] = useState({});
@@ -103,8 +103,8 @@ export function Confirm({ title, action, danger, run, close, children }) {
       {state.done ? <div role="status">{state.done}</div> : children}
       {state.error && <Notice tone="bad">The request failed: {state.error.message}.</Notice>}
       <div class="buttons">
-        <button onClick={() => dialog.current.close()}>{state.done ? "Close" : "Cancel"}</button>
-        {!state.done && <button class={danger ? "danger" : "primary"} disabled={state.running} onClick={go}>{action}</button>}
+        <button onClick={() => dialog.current.close()}>{state.done || !action ? "Close" : "Cancel"}</button>
+        {action && !state.done && <button class={danger ? "danger" : "primary"} disabled={state.running} onClick={go}>{action}</button>}
       </div>
     </dialog>
   );

@@ -1,7 +1,11 @@
-import type { VNode } from "preact";
-import { post } from "./api.js";
+import type { ComponentChildren, VNode } from "preact";
+import { useState } from "preact/hooks";
+import { get, post } from "./api.js";
+import { bytesOf, decode, hex } from "./decode.ts";
+import { saveEdits } from "./edit.ts";
 import { Check, Choice, FormDialog, Input, type Values } from "./form.tsx";
 import { bytes, clock } from "./format.js";
+import type { RetainedMessage } from "./model.ts";
 import { Field, Notice } from "./parts.jsx";
 
 // payloadOf returns the field of the request that has the payload.
@@ -26,13 +30,44 @@ async function publish(v: Values): Promise<VNode> {
   return <Notice tone="good">Published {bytes(sent.bytes)} at {clock(Date.now())}.</Notice>;
 }
 
+const PayloadFields = ({ payload, form, qos }: { payload?: string; form?: string; qos: string }): VNode => (
+  <>
+    <Field label="Payload" class="wide"><textarea name="payload" rows={5} spellcheck={false} defaultValue={payload} /></Field>
+    <Choice label="Payload is" name="form" initial={form} options={[["text", "Text"], ["json", "JSON"], ["hex", "Hex"]]} />
+    <Choice label="QoS" name="qos" initial={qos} options={[["0", "0"], ["1", "1"], ["2", "2"]]} />
+  </>
+);
+
 export const Publish = ({ topic, close }: { topic: string; close: () => void }): VNode => (
   <FormDialog title="Publish a message" action="Publish" repeat submit={publish} close={close}>
     <Input label="Topic" name="topic" defaultValue={topic} required wide />
-    <Field label="Payload" class="wide"><textarea name="payload" rows={5} spellcheck={false} /></Field>
-    <Choice label="Payload is" name="form" options={[["text", "Text"], ["json", "JSON"], ["hex", "Hex"]]} />
-    <Choice label="QoS" name="qos" initial="1" options={[["0", "0"], ["1", "1"], ["2", "2"]]} />
+    <PayloadFields qos="1" />
     <Check label="Retain" name="retain" />
-    <p class="hint">ACL rules do not apply here. An empty retained message deletes the one that the topic has.</p>
+    <p class="hint">ACL rules do not apply here. Without <i>Retain</i>, the topic keeps the retained message that it has. An empty retained message deletes that.</p>
   </FormDialog>
 );
+
+// fieldsOf takes hex for what a text field would alter.
+function fieldsOf(m: RetainedMessage): Record<"payload" | "form" | "qos", string> {
+  const { bytes, text, lines } = decode(bytesOf(m));
+  const isText = text !== undefined && !/[\r\0]/.test(text);
+  return { payload: isText ? text : hex(bytes), form: !isText ? "hex" : lines ? "json" : "text", qos: String(m.qos) };
+}
+
+// ChangeRetained replaces a retained message by publishing another one.
+export function ChangeRetained({ message, close }: { message: RetainedMessage; close: () => void }): VNode {
+  const [seen] = useState(message); // the page behind the dialog moves on
+  const { topic } = seen;
+  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read: () => get("retained/message", { topic }), fieldsOf, together: ["payload", "form", "qos"] }, seen, v, async () => {
+    if (!(v.text("form") === "hex" ? v.text("payload").trim() : v.text("payload"))) throw new Error("An empty payload would delete the message: use Delete for that");
+    return void await post("publish", { topic, qos: Number(v.text("qos")), retain: true, ...payloadOf(v.text("form"), v.text("payload")) });
+  });
+  const hasProperties = seen.expires_seconds !== undefined || Object.keys(seen.properties ?? {}).length > 0;
+  return (
+    <FormDialog title="Change this retained message" action="Publish" submit={save} close={close}>
+      <PayloadFields {...fieldsOf(seen)} />
+      {hasProperties && <Notice>The new message has none of the properties of this one, and does not expire.</Notice>}
+      <p class="hint">Present subscribers get the new message too.</p>
+    </FormDialog>
+  );
+}

@@ -8,6 +8,7 @@ import { bytes, count, plural } from "./format.js";
 import type { QueuedMessage, QueuePage, QueueRange, QueueRemoval } from "./model.ts";
 import { Badge, Confirm, Notice, Scroll } from "./parts.jsx";
 import { may } from "./role.ts";
+import { dateAndSeconds } from "./text.tsx";
 
 type Owner = { client: string } | { connector: string };
 
@@ -26,8 +27,7 @@ const pageRows = 20;
 const shownBytes = 120;
 const ages: [string, string][] = [["168h", "7 days"], ["48h", "2 days"], ["24h", "1 day"], ["6h", "6 hours"], ["1h", "1 hour"], ["10m", "10 minutes"], ["1m", "1 minute"]];
 
-const moment = (time = ""): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
-const rangeText = (r: QueueRange): string => `${plural(r.messages, "message")}, queued from ${moment(r.from)} to ${moment(r.to)}`;
+const rangeText = (r: QueueRange): string => `${plural(r.messages, "message")}, queued from ${dateAndSeconds(r.from)} to ${dateAndSeconds(r.to)}`;
 const payloadText = (m: QueuedMessage): string => (m.payload === undefined ? hex(fromBase64(m.payload_base64)) : shown(m.payload)) + (m.truncated ? "…" : "");
 
 // Queue reads messages only on request, because that needs a role and is audited.
@@ -47,7 +47,7 @@ export function Queue({ of }: { of: Owner }): VNode {
     return result.messages === 0 ? "There is nothing to delete." : setRemoval({ ...result, path, body });
   });
   const remove = async (r: Removal): Promise<string> => {
-    const done = await post(r.path, r.body);
+    const done = await post(r.path, { ...r.body, bound: r.bound });
     setPage(undefined);
     return `${plural(done.messages, "message")} deleted.`;
   };
@@ -75,12 +75,14 @@ export function Queue({ of }: { of: Owner }): VNode {
       {may("admin") && <form class="filters" onSubmit={submit((v) => preview("queue/cut", { ...of, older_than: v.text("older") }))}>
         <Choice label="Older than" name="older" options={[...ages, ["0s", "now"]]} />
         <button class="danger" disabled={state.busy}>Cut queue…</button>
+        {"client" in of && <button type="button" class="danger" disabled={state.busy} onClick={() => preview("queue/skip-oldest", of)}>Skip the oldest…</button>}
       </form>}
       {state.note && <Notice>{state.note}</Notice>}
       {state.error && <Notice tone="bad">{state.error}.</Notice>}
       {removal && (
         <Confirm title="Delete queued messages?" action="Delete messages" danger close={() => setRemoval(undefined)} run={() => remove(removal)}>
           <p>This deletes {rangeText(removal)}, and leaves {count(removal.left)}. They count as lost.</p>
+          {removal.topic !== undefined && <p>Its topic is <bdi class="id">{shown(removal.topic)}</bdi>. If it is in flight, the client is disconnected.</p>}
         </Confirm>
       )}
     </section>
@@ -93,7 +95,7 @@ const Messages = ({ list }: { list: QueuedMessage[] }): VNode => (
       <thead><tr><th scope="col">Queued</th><th scope="col">Topic</th><th scope="col" class="number">QoS</th><th scope="col" class="number">Size</th><th scope="col">Payload</th></tr></thead>
       <tbody>{list.map((m, i) => (
         <tr key={i}>
-          <td>{moment(m.queued_at)} {m.in_flight && <Badge>in flight</Badge>}</td>
+          <td>{dateAndSeconds(m.queued_at)} {m.in_flight && <Badge>in flight</Badge>}</td>
           <th scope="row" class="id">{shown(m.topic)}</th>
           <td class="number">{m.qos}</td>
           <td class="number">{bytes(m.bytes)}</td>

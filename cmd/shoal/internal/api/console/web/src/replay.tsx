@@ -4,12 +4,12 @@ import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { Choice, FormDialog, Input, type Values } from "./form.tsx";
 import { count, plural, visible } from "./format.js";
+import { HistoryGaps } from "./history_gaps.tsx";
 import { usePoll } from "./hooks.js";
 import type { HistoryReplay } from "./model.ts";
 import { Badge, Confirm, Notice, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
-
-const time = (text?: string): string => new Date(text ?? 0).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+import { dateAndSeconds } from "./text.tsx";
 
 // Replay shows the latest replay into a session, and lets an administrator start or cancel one.
 export function Replay({ client }: { client: string }): VNode | null {
@@ -47,8 +47,8 @@ function Progress({ of: r }: { of: HistoryReplay }): VNode {
         <dd><Badge tone={r.state === "done" ? "good" : ""}>{r.state}</Badge>{r.state === "waiting" && " until the client is connected and has subscribed"}</dd>
         <dt>History</dt><dd>{r.history}</dd>
         {r.topics && <><dt>Topic Filters</dt><dd class="id">{visible(r.topics.join(", "))}</dd></>}
-        <dt>Range</dt><dd>{time(r.since)} to {time(r.until)}</dd>
-        <dt>Queued</dt><dd>{plural(r.queued, "message")}{r.reached && `, up to ${time(r.reached)}`}</dd>
+        <dt>Range</dt><dd>{dateAndSeconds(r.since)} to {dateAndSeconds(r.until)}</dd>
+        <dt>Queued</dt><dd>{plural(r.queued, "message")}{r.reached && `, up to ${dateAndSeconds(r.reached)}`}</dd>
         {r.unmatched > 0 && <><dt>Not subscribed to</dt><dd>{plural(r.unmatched, "message")}</dd></>}
         {r.remaining !== undefined && <><dt>To go</dt><dd><progress aria-label="Progress" value={handled} max={handled + r.remaining || 1} /> at most {count(r.remaining)}</dd></>}
       </dl>
@@ -58,10 +58,10 @@ function Progress({ of: r }: { of: HistoryReplay }): VNode {
 
 function Start({ client, close }: { client: string; close: () => void }): VNode {
   const { data, error, at } = usePoll((signal) => get("histories", {}, signal), 30_000, []);
-  const submit = async (v: Values): Promise<undefined> => {
+  const submit = async (v: Values): Promise<VNode | undefined> => {
     const [since, until] = [v.text("since"), v.text("until")].map((text) => (text ? new Date(text).toISOString() : undefined));
-    await post("history/replay", { client, name: v.text("name"), topics: v.list("topics", ","), since, until });
-    return undefined;
+    const { gaps, until: end } = await post("history/replay", { client, name: v.text("name"), topics: v.list("topics", ","), since, until });
+    return gaps && <><p>The replay has started.</p><HistoryGaps of="replay" gaps={gaps} to={end ? Date.parse(end) : Date.now()} /></>;
   };
   return (
     <FormDialog title="Replay a history" action="Start replay" submit={submit} close={close}>

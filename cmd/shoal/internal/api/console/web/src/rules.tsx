@@ -1,8 +1,9 @@
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { AccessCheck } from "./access.tsx";
 import { get, type PathOf, post } from "./api.js";
 import { shown } from "./decode.ts";
+import { saveEdits } from "./edit.ts";
 import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
@@ -154,7 +155,13 @@ function ruleOf(v: Values): Rule {
 }
 
 function RuleDialog({ question: q, owner, close }: { question: Question; owner: Owner; close: () => void }): VNode {
+  // A position is one in the list that the user has seen, so any change since is a conflict.
   const save = (path: PathOf<"post", RuleList>, fields: object): Promise<VNode | undefined> => change(path, { ...owner, revision: q.list.revision, ...fields });
+  const edit = (v: Values, field: string, textOf: (list: RuleList) => string, requestOf: (text: string) => object): Promise<ComponentChildren> => (
+    saveEdits({ read: () => get("rules", { ...owner }), fieldsOf: (list) => ({ [field]: textOf(list) }) }, q.list, v, async (edited, revision) => (
+      edited[field] === undefined ? undefined : save("rules", { revision, ...requestOf(edited[field]) })
+    ))
+  );
   switch (q.kind) {
     case "add":
       return (
@@ -174,14 +181,14 @@ function RuleDialog({ question: q, owner, close }: { question: Question; owner: 
       );
     case "text":
       return (
-        <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => save("rules", v.text("yaml").trim() ? { yaml: v.text("yaml") } : { rules: [] })}>
+        <FormDialog title="Edit the rules" action="Save" close={close} submit={(v) => edit(v, "rules", toYAML, (yaml) => (yaml.trim() ? { yaml } : { rules: [] }))}>
           <FromFile of={q.list} />
-          <Field label="Rules, as in a rule file" class="wide"><textarea name="yaml" rows={14} spellcheck={false} defaultValue={toYAML(q.list)} /></Field>
+          <Field label="Rules, as in a rule file" class="wide"><textarea name="rules" rows={14} spellcheck={false} defaultValue={toYAML(q.list)} /></Field>
         </FormDialog>
       );
     case "default":
       return (
-        <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => save("rules", { default: v.text("default") })}>
+        <FormDialog title="If no rule applies" action="Save" close={close} submit={(v) => edit(v, "default", (list) => list.default ?? "auto", (text) => ({ default: text }))}>
           <FromFile of={q.list} />
           <Choice label="Default" name="default" initial={q.list.default} options={[["auto", "Automatic"], ["allow", "Allow"], ["deny", "Deny"]]} />
           <p class="hint">Automatic means: {automatic}. Allow and Deny replace the rule file's default.</p>

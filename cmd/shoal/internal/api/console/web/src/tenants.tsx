@@ -1,8 +1,9 @@
 // The operator's list of tenants, and the page of one.
-import type { VNode } from "preact";
+import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
+import { type Fields, given, saveEdits } from "./edit.ts";
 import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { bytes, count, plural } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
@@ -10,6 +11,7 @@ import type { Tenant, TenantContents, TenantLimits, TenantUsage } from "./model.
 import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
+import { parseSize, sizeText } from "./size.ts";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
 import { date } from "./text.tsx";
 
@@ -82,33 +84,41 @@ export function Tenants(): VNode {
           <Input label="Name" name="name" required />
           <Input label="Mountpoint" name="mountpoint" placeholder="the name and a slash" />
           <TenantFields />
-          <Check label="Hand retained messages below the mountpoint to the tenant" name="force" value="true" />
+          <Check label="Hand retained messages below the mountpoint to the tenant" name="force" flag="--force" />
         </FormDialog>
       )}
     </Page>
   );
 }
 
-const TenantFields = ({ tenant }: { tenant?: Tenant }): VNode => (
-  <>
-    <Input label="Description" name="description" defaultValue={tenant?.description} wide />
-    {limits.map(({ key, label }) => (
-      <Input key={key} label={label} name={key} type="number" min={0} step={key === "publish_rate" ? "any" : 1} placeholder="no limit" defaultValue={tenant?.limits[key]?.toString()} />
-    ))}
-  </>
-);
+const isSize = (l: Limit): boolean => l.format === bytes;
 
-// tenantFields returns only what was edited, so that it undoes no change of somebody else. An empty field becomes 0, which is no limit.
-function tenantFields(v: Values, shownTenant?: Tenant): object {
-  const edited = limits.filter(({ key }) => Number(v.text(key)) !== (shownTenant?.limits[key] ?? 0));
-  return {
-    description: v.text("description") === (shownTenant?.description ?? "") ? undefined : v.text("description").trim(),
-    limits: Object.fromEntries(edited.map(({ key }) => [key, Number(v.text(key))])),
-  };
+const fieldsOf = (t?: Tenant): Fields => ({
+  description: t?.description ?? "", ...Object.fromEntries(limits.map((l) => [l.key, t?.limits[l.key] ? (isSize(l) ? sizeText : String)(t.limits[l.key]!) : ""])),
+});
+
+function TenantFields({ tenant }: { tenant?: Tenant }): VNode {
+  const fields = fieldsOf(tenant);
+  return (
+    <>
+      <Input label="Description" name="description" defaultValue={fields.description} wide />
+      {limits.map((l) => {
+        const props = { label: l.label, name: l.key, placeholder: "no limit", defaultValue: fields[l.key] };
+        return isSize(l) ? <Input key={l.key} {...props} /> : <Input key={l.key} {...props} type="number" min={0} step={l.key === "publish_rate" ? "any" : 1} />;
+      })}
+    </>
+  );
 }
 
+// requestOf makes 0 of an empty limit, which is none.
+const requestOf = (f: Partial<Fields>): object => ({
+  description: f.description?.trim(),
+  limits: Object.fromEntries(limits.map((l) => [l.key, given(f[l.key], (text) => (isSize(l) && text.trim() ? parseSize(l.label, text) : Number(text)))])),
+});
+
 async function addTenant(v: Values): Promise<undefined> {
-  await post("tenants", { name: v.text("name").trim(), mountpoint: v.optional("mountpoint"), force: v.text("force") !== "", ...tenantFields(v) });
+  const fields = Object.fromEntries(Object.keys(fieldsOf()).map((name) => [name, v.optional(name)]));
+  await post("tenants", { name: v.text("name").trim(), mountpoint: v.optional("mountpoint"), force: v.text("force") !== "", ...requestOf(fields) });
 }
 
 type Question = "edit" | "switch" | "remove";
@@ -178,10 +188,13 @@ function Messages({ usage: u }: { usage: TenantUsage }): VNode {
 
 function Dialog({ question, tenant, close }: { question: Question; tenant: Tenant; close: () => void }): VNode {
   const change = async (fields: object): Promise<undefined> => void await post("tenant/change", { name: tenant.name, ...fields });
+  const edit = (v: Values): Promise<ComponentChildren> => (
+    saveEdits({ read: () => get("tenant", { name: tenant.name }), fieldsOf }, tenant, v, (edited, revision) => change({ revision, ...requestOf(edited) }))
+  );
   const toggle = tenant.disabled ? "Enable" : "Disable";
   switch (question) {
     case "edit":
-      return <FormDialog title="Edit this tenant" action="Save" submit={(v) => change(tenantFields(v, tenant))} close={close}><FromFile of={tenant} /><TenantFields tenant={tenant} /></FormDialog>;
+      return <FormDialog title="Edit this tenant" action="Save" submit={edit} close={close}><FromFile of={tenant} /><TenantFields tenant={tenant} /></FormDialog>;
     case "switch":
       return (
         <Confirm title={`${toggle} this tenant?`} action={toggle} close={close} run={() => change({ disabled: !tenant.disabled })}>
@@ -211,7 +224,7 @@ function Removal({ tenant, close }: { tenant: Tenant; close: () => void }): VNod
   return (
     <FormDialog title="Remove this tenant?" action="Remove" danger submit={remove} close={close}>
       <FromFile of={tenant} />
-      <p>{data ? `This deletes for good: ${contentsText(data.contents)}.` : error ? `What it has cannot be counted: ${messageOf(error)}.` : "Counting what it has…"}</p>
+      <p>{data ? `This deletes for good all that it has by then. That is now ${contentsText(data.contents)}.` : error ? `What it has cannot be counted: ${messageOf(error)}.` : "Counting what it has…"}</p>
       <Input label="Type its name to confirm" name="name" required wide />
     </FormDialog>
   );

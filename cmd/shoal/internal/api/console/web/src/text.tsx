@@ -7,6 +7,11 @@ import { Notice } from "./parts.jsx";
 
 export const date = (time: string): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "short" });
 
+export const dateAndSeconds = (time = ""): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+// exact shows a name with the spaces at its ends, which make it another name.
+export const exact = (name: string): string => shown(name, 1000).replace(/^ +| +$/g, (spaces) => "␣".repeat(spaces.length));
+
 // Ago takes the age from the node, because the browser's clock may be wrong.
 export const Ago = ({ moment, dated, none = "never" }: { moment?: Moment; dated?: boolean; none?: string }): VNode => (!moment ? <span class="muted">{none}</span> : (
   <>

@@ -44,6 +44,7 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
         <h2 id="topic-name" ref={heading}><bdi>{shown(topic, 1000)}</bdi></h2>
         <div class="actions">
           {may("operate") && <button onClick={publish}>Publish here…</button>}
+          {data?.messages.some((m) => m.retain) && <a class="button" href={href("retained", topic)}>Retained message</a>}
           {may("operate") && <a class="button" href={href("trace", undefined, { topic })}>Trace this topic</a>}
           <a class="button" href={href("explain", undefined, { topic })}>Explain…</a>
         </div>

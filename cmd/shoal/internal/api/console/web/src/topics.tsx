@@ -131,7 +131,7 @@ function Rows({ level, ...place }: { level: Level } & Place): VNode {
   const retainedValue = usePreviews(items.filter((row) => !row.branch && row.retained > 0 && !row.preview).map((row) => row.name));
   return (
     <ul>
-      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={row.preview ? row : { ...row, ...retainedValue(row.name) }} {...place} />))}
+      {items.map((row) => (row.branch ? <Branch key={`b${row.name}`} row={row} {...place} /> : <Leaf key={`t${row.name}`} row={row.preview ? row : { ...row, ...retainedValue(row.name) }} isLive={Boolean(row.preview)} {...place} />))}
       {more > 0 && <li class="rest hint">{count(more)} more. {level.more ? <button class="quiet" onClick={level.more}>Show more</button> : "Search to find them."}</li>}
     </ul>
   );
@@ -168,13 +168,15 @@ function Below(place: Place): VNode {
   return <Rows level={useLevel({ branch: place.branch, sort: place.params.sort }, 1500)} {...place} />;
 }
 
-const Leaf = ({ row, branch, params }: { row: TopicRow } & Place): VNode => (
+// Leaf is the row of a topic. With isLive its value is the last one published, which need not be the retained one.
+const Leaf = ({ row, isLive, branch, params }: { row: TopicRow; isLive: boolean } & Place): VNode => (
   <li>
     <div class={`row ${row.name === params.topic ? "current" : ""}`}>
       <span class="name leaf">
         <a href={href("topics", undefined, { ...params, ...otherTopic(row.name) })} aria-current={row.name === params.topic ? "true" : undefined}>{label(row.name, branch)}</a>
-        {row.retained > 0 && <Badge>retained</Badge>}
+        {row.retained > 0 && !isLive && <Badge>retained</Badge>}
         {row.preview && namedReadings(row).size === 0 && <small class="preview">{shown(row.preview)}</small>}
+        {row.retained > 0 && isLive && <Badge>has a retained message</Badge>}
       </span>
       <Figures row={row} />
       {row.preview && <PreviewValues row={row} />}

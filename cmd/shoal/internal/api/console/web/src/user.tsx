@@ -4,7 +4,7 @@ import { AccessCheck } from "./access.tsx";
 import { get, post, remove } from "./api.js";
 import { shown } from "./decode.ts";
 import { DeviceLink, DeviceState, useDevices } from "./device.tsx";
-import { change, Check, FormDialog, outcome, type Values } from "./form.tsx";
+import { change, Check, FormDialog, type Values } from "./form.tsx";
 import { href, type Route, usePoll } from "./hooks.js";
 import type { User as Account, UserLimit } from "./model.ts";
 import { FromFile } from "./origin.tsx";
@@ -12,7 +12,8 @@ import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { RuleTable } from "./rules.tsx";
 import { Ago, date, notes } from "./text.tsx";
-import { Credentials, expiresOf, Groups, localTime, Password, State, UserFields, userFields } from "./users.tsx";
+import { changeUser, editUser, UserFields, UserNotes } from "./user_form.tsx";
+import { Credentials, Groups, Password, State } from "./users.tsx";
 
 type Question = "edit" | "secret" | "switch" | "remove";
 
@@ -57,25 +58,17 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
 
 function Dialog({ question, user, close }: { question: Question; user: Account; close: () => void }): VNode {
   const { name } = user;
-  // Only what was edited is sent: the form cannot show the seconds of a date, or a group with a comma.
-  const edit = (v: Values): Promise<VNode | undefined> => {
-    const { groups, ...texts } = userFields(v);
-    return change("user/change", {
-      name, ...texts,
-      role: v.text("role") === (user.role ?? "") ? undefined : v.text("role"),
-      tenant: v.text("tenant") === (user.tenant ?? "") ? undefined : v.text("tenant"),
-      groups: v.text("groups") === (user.groups ?? []).join(", ") ? undefined : groups,
-      expires: v.text("expires") === localTime(user.expires) ? undefined : expiresOf(v),
-    });
-  };
   const newSecret = async (v: Values): Promise<VNode> => (
     <Credentials result={await post("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />
   );
-  const removeUser = async (v: Values): Promise<VNode | undefined> => outcome(await remove("users", { name, delete_sessions: v.optional("sessions") }));
+  const removeUser = async (v: Values): Promise<VNode | undefined> => {
+    const note = await remove("users", { name, delete_sessions: v.optional("sessions") });
+    return note ? <><p>The user is removed.</p><UserNotes name={name} note={note} /></> : undefined;
+  };
   const toggle = user.disabled ? "Enable" : "Disable";
   switch (question) {
     case "edit":
-      return <FormDialog title="Edit this user" action="Save" submit={edit} close={close}><FromFile of={user} /><UserFields user={user} /></FormDialog>;
+      return <FormDialog title="Edit this user" action="Save" submit={(v) => editUser(user, v)} close={close}><FromFile of={user} /><UserFields user={user} /></FormDialog>;
     case "secret":
       return (
         <FormDialog title="Give this user a new secret" action="Set the secret" submit={newSecret} close={close}>
@@ -86,7 +79,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
       );
     case "switch":
       return (
-        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => change("user/change", { name, disabled: !user.disabled })}>
+        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => changeUser({ name, disabled: !user.disabled })}>
           {/* An apply never lifts an operator's lock. */}
           {user.disabled && <FromFile of={user} />}
           <p>{user.disabled ? "It can log in again with its secrets." : "All nodes disconnect its clients and refuse it. Its secrets, rules and sessions stay."}</p>

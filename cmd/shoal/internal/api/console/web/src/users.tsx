@@ -2,15 +2,16 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { post } from "./api.js";
 import { shown } from "./decode.ts";
-import { Choice, FormDialog, Input, type Values } from "./form.tsx";
+import { FormDialog, Input, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, useFilters } from "./hooks.js";
 import type { User, UserResult } from "./model.ts";
 import { FileBadge } from "./origin.tsx";
 import { Badge, Field, More, Notice, Page, Scroll, Search, Text } from "./parts.jsx";
-import { may, roles } from "./role.ts";
+import { may } from "./role.ts";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
 import { date, notes } from "./text.tsx";
+import { newUserOf, UserFields, UserNotes } from "./user_form.tsx";
 
 const stateOf = (u: User): string => (u.disabled ? "disabled" : u.expired ? "expired" : u.secrets.length ? "active" : "no secret");
 
@@ -73,35 +74,12 @@ export function Users({ route }: { route: Route }): VNode {
 
 async function addUser(v: Values): Promise<VNode> {
   const result = await post("users", {
-    name: v.text("name").trim(), password: v.optional("password"), ...userFields(v), role: v.optional("role"), tenant: v.optional("tenant"), expires: expiresOf(v) || undefined,
+    name: v.text("name").trim(), password: v.optional("password"), ...newUserOf(v),
   });
   return <><Credentials result={result} /><p><a href={href("users", result.user.name)}>Show this user</a>{!result.user.role && <>, or <a href={href("topics")}>wait for its first message</a></>}.</p></>;
 }
 
 export const Password = (): VNode => <Input label="Password" name="password" type="password" autocomplete="new-password" placeholder="Empty for a generated secret; with a role, 12 characters or more" wide />;
-
-// localTime returns a time as a field of the type datetime-local wants it.
-export function localTime(time?: string): string {
-  const t = new Date(time ?? NaN);
-  return Number.isNaN(t.getTime()) ? "" : new Date(t.getTime() - t.getTimezoneOffset() * 60_000).toISOString().slice(0, 16);
-}
-
-export const expiresOf = (v: Values): string => v.text("expires") && new Date(v.text("expires")).toISOString();
-
-export const UserFields = ({ user }: { user?: User }): VNode => (
-  <>
-    <Input label="Description" name="description" defaultValue={user?.description} wide />
-    <Input label="Groups, with commas between them" name="groups" defaultValue={user?.groups?.join(", ")} wide />
-    <Input label="Fixed Client Identifier" name="client" defaultValue={user?.client_id} placeholder="any" />
-    <Input label="Valid until" name="expires" type="datetime-local" defaultValue={localTime(user?.expires)} />
-    <Input label="Tenant" name="tenant" defaultValue={user?.tenant} placeholder="none" />
-    <Choice label="Role in the console" name="role" initial={user?.role} options={[["", "none: cannot log in"], ...roles.map(([name, text]): [string, string] => [name, `${name}: ${text}`])]} />
-  </>
-);
-
-export const userFields = (v: Values): Required<Pick<User, "description" | "groups" | "client_id">> => (
-  { description: v.text("description").trim(), groups: v.list("groups", ","), client_id: v.text("client").trim() }
-);
 
 // Credentials shows what a device logs in with. A generated secret is never shown again.
 export function Credentials({ result: { user, secret, note } }: { result: UserResult }): VNode {
@@ -118,7 +96,7 @@ export function Credentials({ result: { user, secret, note } }: { result: UserRe
         Copy the password now: it is shown only once. {isSecureContext && <button type="button" onClick={copy}>{copied ? "Copied" : "Copy"}</button>}
         {copied === false && " The browser did not allow that: select the password, and copy it."}
       </Notice>}
-      {notes(note)}
+      <UserNotes name={user.name} note={note} />
     </>
   );
 }

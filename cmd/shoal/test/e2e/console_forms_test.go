@@ -1,0 +1,321 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
+)
+
+// formsBench is one node and one browser for several tests. Each of them uses names of its own.
+type formsBench struct {
+	*consolePage
+	n       *node
+	gateway *mqtttest.Client
+}
+
+// TestConsoleChangesWhatWasConfirmed: a form or a confirmation changes what it has shown, whatever happens while it is open.
+func TestConsoleChangesWhatWasConfirmed(t *testing.T) {
+	skipIfShort(t)
+	c := newCluster(t, 1, 1)
+	n := c.nodes[0]
+	n.configure("authentication: [{cluster: {}}]\n")
+	c.serve()
+	n.shoal("history", "add", "plant", "--topic=plant/#")
+	b := formsBench{consolePage: openConsole(t, n.http), n: n}
+	b.gateway = b.connect("gateway")
+	b.cutQueue()
+	b.limitSession()
+	b.editUser()
+	b.editHistory()
+	b.readSizes()
+	b.pickDevice()
+	b.banWithSpace()
+	b.changeRetained()
+	b.handleDeadLetters()
+	b.editRules() // last, because the first rule locks the gateway out
+}
+
+// saved clicks a button, and waits until its dialog has closed.
+func (b formsBench) saved(button string) {
+	b.t.Helper()
+	b.click(button)
+	b.awaitResult("the dialog closes", `document.querySelector("dialog")?.innerText ?? "closed"`, "closed")
+}
+
+// open goes to a page, and waits until it has a text.
+func (b formsBench) open(link, text string) {
+	b.t.Helper()
+	b.visit(link)
+	b.shows("main", text)
+}
+
+// connect adds a user, and connects a client of that name with a persistent session.
+func (b formsBench) connect(name string) *mqtttest.Client {
+	var added types.UserResult
+	out := b.n.shoal("user", "add", name, "--output=json")
+	must(b.t, json.NewDecoder(strings.NewReader(out[strings.Index(out, "{\n"):])).Decode(&added)) // notes surround it
+	login := func(c *packet.Connect) {
+		c.HasUsername, c.Username, c.HasPassword, c.Password = true, name, true, []byte(added.Secret)
+	}
+	c := mqtttest.DialTest(b.t, b.n.mqtt, packet.V5)
+	c.Connect(mqtttest.ID(name), login, mqtttest.Expiry(3600), mqtttest.KeepAlive(0))
+	return c
+}
+
+func (b formsBench) publish(topic string, count int) {
+	for i := range count {
+		b.gateway.Publish(topic, fmt.Sprint(i), 1)
+	}
+}
+
+func (b formsBench) cutQueue() {
+	app := b.connect("app")
+	app.Subscribe("orders/#", 1)
+	app.Disconnect()
+	b.open("#/clients/app", "Offline")
+	b.publish("orders/early", 10)
+	b.choose("Older than", "now")
+	b.click("Cut queue…")
+	b.shows("dialog", "This deletes 10 messages")
+	b.publish("orders/late", 200)
+	b.click("Delete messages")
+	b.shows("dialog", "10 messages deleted")
+	b.saved("Close")
+	b.shows(".tiles", "200")
+	b.shows(".tiles", "Oldest message")
+
+	b.click("Skip the oldest…")
+	b.shows("dialog", "orders/late")
+	b.n.shoal("queue", "skip", "app", "--oldest", "--force")
+	b.click("Delete messages")
+	b.shows("dialog", "the queue has changed")
+	b.saved("Cancel")
+	b.click("Skip the oldest…")
+	b.click("Delete messages")
+	b.shows("dialog", "1 message deleted")
+	b.saved("Close")
+	b.shows(".tiles", "198")
+}
+
+func (b formsBench) limitSession() {
+	b.click("Queue limits…")
+	b.fill("Maximum size", "5GB")
+	b.look("queue limits")
+	b.n.shoal("session", "limit", "app", "--max-queued-messages=777")
+	b.saved("Save")
+	b.shows(".tiles", "of 777")
+	b.shows(".tiles", "of 4.66 GiB")
+}
+
+func (b formsBench) editUser() {
+	b.n.shoal("user", "add", "plc")
+	b.open("#/users/plc", "Secrets")
+	b.click("Edit…")
+	b.fill("Groups, with commas between them", "presses")
+	b.n.shoal("user", "set", "plc", "--client-id=plc-7")
+	b.saved("Save")
+	b.shows(".facts", "presses")
+	b.shows(".facts", "plc-7")
+
+	b.click("Edit…")
+	b.fill("Description", "mine")
+	b.n.shoal("user", "set", "plc", "--description=theirs")
+	b.click("Save")
+	b.shows("dialog", `somebody else has meanwhile changed description to "theirs"`)
+	b.look("a conflict")
+	b.saved("Save mine anyway")
+	b.shows(".facts", "mine")
+
+	// The change falls between the form's last read and its write.
+	b.click("Edit…")
+	b.fill("Description", "too late")
+	b.run(`{ const real = fetch; window.fetch = (url, o) => url.includes("user/change") ? new Promise((go) => { window.go = go; window.fetch = real }).then(() => real(url, o)) : real(url, o) }`)
+	b.click("Save")
+	b.awaitResult("the write", "typeof go", "function")
+	b.n.shoal("user", "set", "plc", "--description=in between")
+	b.run("go()")
+	b.shows("dialog", `somebody else has changed user "plc" meanwhile`)
+	b.saved("Cancel")
+	b.shows(".facts", "in between")
+}
+
+// editRules also takes the button that stands for the flag --group.
+func (b formsBench) editRules() {
+	b.open("#/rules/presses", "None.")
+	b.click("Edit as YAML…")
+	b.fill("Rules, as in a rule file", "rules: [{allow: [publish], topics: [mine]}]")
+	b.n.shoal("rule", "add", "--group=presses", "allow", "publish", "theirs")
+	b.click("Save")
+	b.shows("dialog", "somebody else has meanwhile changed rules")
+	b.saved("Cancel")
+	b.shows("tbody", "theirs")
+
+	b.open("#/users", "plc")
+	b.click("Add user…")
+	b.fill("Name", "press-2")
+	b.click("Add")
+	b.shows("dialog", "can neither publish nor subscribe")
+	b.lacks("dialog", "--replace")
+	b.click("Add it to presses")
+	b.shows("dialog", "It is now in group presses")
+	b.saved("Close")
+	var u types.User
+	if must(b.t, b.n.read("/api/v1/user?name=press-2", &u)); fmt.Sprint(u.Groups) != "[presses]" {
+		b.t.Errorf("the new user has the groups %q", u.Groups)
+	}
+}
+
+func (b formsBench) history() (h histories.Status) {
+	b.t.Helper()
+	must(b.t, b.n.read("/api/v1/history?name=plant", &h))
+	return h
+}
+
+func (b formsBench) editHistory() {
+	b.open("#/histories/plant", "Kept in")
+	b.click("Change…")
+	b.fill("Maximum age", "3d")
+	b.n.shoal("history", "change", "plant", "--topic=plant/#", "--topic=office/#")
+	b.saved("Save")
+	b.shows(".tiles", "3 d")
+	b.shows(".facts", "office/#")
+}
+
+// readSizes compares the form with the commands.
+func (b formsBench) readSizes() {
+	for _, text := range []string{"5GB", "1.5 GiB", "2Gi", "3G", "4.1gb", "2000000k", "3e9", "2_000_000_000 bytes", "512m", "5Gb", "1.500GB", "1,5GB", "5 GBytes"} {
+		b.click("Change…")
+		b.fill("Maximum size", text)
+		want, err := value.Size(text)
+		if err != nil {
+			b.click("Save")
+			b.shows("dialog", "Maximum size: "+text)
+			b.saved("Cancel")
+			continue
+		}
+		if b.saved("Save"); b.history().MaxBytes != uint64(want) {
+			b.t.Errorf("the form takes %s for %d bytes, the commands for %d", text, b.history().MaxBytes, want)
+		}
+		b.open("#/histories", "Maximum age") // a new page has the new size at once
+		b.open("#/histories/plant", "Kept in")
+	}
+}
+
+func (b formsBench) pickDevice() {
+	const filter = "For the topics of this Topic Filter"
+	narrow := func(text string) {
+		b.find("the filter", controlOf(filter), fmt.Sprintf(`it.value = %q; it.dispatchEvent(new Event("change"))`, text))
+	}
+	b.gateway.Publish("plant/gateway", `{"probe":"a","temp":1}`, 1)
+	b.click("Device and time…")
+	narrow("plant/gateway")
+	b.shows("dialog", "1 recent message")
+	b.click("Save")
+	b.shows("dialog", "There is nothing to save")
+	b.find("the member", `document.querySelector('[aria-label="probe is the device"]')`, "it.click()")
+	narrow("plant/+")
+	b.n.shoal("history", "change", "plant", "--for=plant/+", "--time=ts")
+	b.saved("Save")
+	b.shows(".facts", "plant/+")
+	b.shows(".facts", "device probe, time ts")
+}
+
+func (b formsBench) banWithSpace() {
+	b.open("#/bans", "Nobody is banned")
+	for _, answer := range []string{"s3", "s3␣"} {
+		b.click("Ban…")
+		b.fill("Identifier, user or address", "s3 ")
+		b.click("Ban")
+		b.shows("dialog", "s3␣ begins or ends with a space")
+		b.saved("Ban " + answer)
+	}
+	b.awaitResult("the bans", `[...document.querySelectorAll("tbody th")].map((e) => e.innerText).join()`, "s3,s3␣")
+}
+
+func (b formsBench) changeRetained() {
+	b.gateway.Write(&packet.Publish{Topic: []byte("door"), Payload: []byte("shut"), QoS: 1, PacketID: b.gateway.NextID(), Retain: true})
+	mqtttest.Expect[*packet.Ack](b.gateway)
+	const row = `document.querySelector(".row.current .leaf")?.innerText.replace(/\s+/g, " ")`
+	b.visit("#/topics?topic=door")
+	b.awaitResult("the retained value", row, "door retained shut")
+	b.click("Publish here…")
+	b.fill("Payload", "ajar")
+	b.click("Publish")
+	b.shows("dialog", "Published")
+	b.saved("Close")
+	b.awaitResult("the live value", row, "door ajar has a retained message")
+
+	b.click("Retained message")
+	b.click("Change…")
+	b.awaitResult("the payload", controlOf("Payload")+"?.value", "shut")
+	b.fill("Payload", "open")
+	b.look("change a retained message")
+	b.saved("Publish")
+	b.shows("pre", "open")
+}
+
+func (b formsBench) handleDeadLetters() {
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), "erp/poison") {
+			http.Error(w, "it crashes", http.StatusInternalServerError)
+		} else if strings.Contains(string(body), "erp/") {
+			http.Error(w, "no such order", http.StatusBadRequest)
+		}
+	}))
+	defer hook.Close()
+	b.n.shoal("connector", "add", "erp", "--topic=erp/#", "--http="+hook.URL)
+	rows := func(want int) {
+		b.t.Helper()
+		b.awaitResult("the dead letters", `document.querySelectorAll(".dead-letters tbody tr").length`, fmt.Sprint(want))
+	}
+	b.open("#/connectors/erp", "running")
+	b.gateway.Publish("erp/long", strings.Repeat("long ", 100)+"the end", 1)
+	rows(1)
+	b.publish("erp/more", 2)
+	rows(3)
+	b.awaitResult("the time", `/\d{4}, \d\d:\d\d:\d\d/.test(document.querySelector(".dead-letters td").innerText)`, "true")
+	b.look("dead letters")
+	b.click("Show dead letter 1")
+	b.shows("dialog pre", "the end")
+	b.look("a dead letter")
+	b.saved("Close")
+	b.click("Discard dead letter 2")
+	b.saved("Discard")
+	rows(2)
+
+	b.click("Discard all…")
+	b.shows("dialog", "This deletes 2 dead letters")
+	b.publish("erp/later", 1)
+	rows(3)
+	b.saved("Discard")
+	rows(1)
+	b.shows(".dead-letters", "erp/later")
+
+	b.publish("erp/poison", 1)
+	b.click("Set it aside…")
+	b.click("Set aside")
+	b.shows("dialog", "It is a dead letter now")
+	b.saved("Close")
+	rows(2)
+
+	b.open("#/clients", "$connector/erp")
+	b.shows(".count", "3 sessions")
+	b.lacks("main", "set-aside")
+
+	b.open("#/connectors/erp", "Dead letters")
+	b.click("Remove…")
+	b.click("Remove")
+	b.lacks("dialog", "--force")
+	b.click("Delete its queued and rejected messages")
+	b.shows("main", "There are no connectors")
+}
