@@ -215,6 +215,7 @@ func (m *machine) Readers(client string) (list []Reader) {
 		list = append(list, Reader{Subscription: sub, Messages: messages * boolToInt(low && s.hasTurn(i)), Bytes: bytes, IsConnector: s.connector() != nil, Client: client})
 	}
 	if s.runsHistoryReplay() { // it waits for a client that has just unsubscribed from everything
+		messages, bytes, low = m.queues.ReplayRoom(m.handle(s))
 		list = append(list, Reader{Subscription: s.replayReader(), Messages: messages * boolToInt(low && len(s.subs) > 0), Bytes: bytes, IsReplay: true, Client: client})
 	}
 	return list

@@ -211,13 +211,13 @@ func TestReplayNeverFillsTheQueue(t *testing.T) {
 		app := connectApp(p, packet.V311, "app", 0)
 		got := takePayloads(t, app, 100)
 		time.Sleep(5 * time.Second)
-		if r := replayOf(p, "app"); r.State != "running" || r.QueueLength == 0 || r.QueueLength > 20 || r.Queued != 100+r.QueueLength || *r.Remaining != 1000-r.Queued {
+		if r := replayOf(p, "app"); r.State != "running" || r.QueueLength == 0 || r.QueueLength > 5 || r.Queued != 100+r.QueueLength || *r.Remaining != 1000-r.Queued {
 			t.Errorf("%+v", r)
 		}
-		m.publish(20)
+		m.publish(35)
 		got = append(got, payloadsOf(untilQuiet(app))...)
 		isLive := func(payload string) bool { return payload >= "00001000" }
-		if old := runsOf(slices.DeleteFunc(slices.Clone(got), isLive)); old != "0-999" || len(got) != 1020 || isLive(got[1019]) {
+		if old := runsOf(slices.DeleteFunc(slices.Clone(got), isLive)); old != "0-999" || len(got) != 1035 || isLive(got[1034]) {
 			t.Errorf("the application gets %s", runsOf(got))
 		}
 		if s := sessionDetails(p, "app"); s.Dropped > 0 || replayOf(p, "app").State != "done" {

@@ -126,15 +126,21 @@ func (h Handle) IsReadAhead() bool {
 
 // ReaderRoom returns how much the readers of histories may add to a queue. They leave half of each limit to other messages,
 // and wait for its tail, unless that waits for them. low says that this is worth a page.
-func (st *Store) ReaderRoom(h Handle) (messages, bytes int, low bool) {
+func (st *Store) ReaderRoom(h Handle) (messages, bytes int, low bool) { return st.roomOfPart(h, 2) }
+
+// ReplayRoom is ReaderRoom for an operator's replay. It takes only an eighth of each limit, because the client has chosen that for its
+// live messages.
+func (st *Store) ReplayRoom(h Handle) (messages, bytes int, low bool) { return st.roomOfPart(h, 8) }
+
+func (st *Store) roomOfPart(h Handle, part int) (messages, bytes int, low bool) {
 	if !h.Attached || h.HasBid || h.tail() != nil && !h.HoldsTail || st.IsFrozen() {
 		return 0, 0, false
 	}
 	l, most := st.Limits(h), min(readerMessages, st.headLimit(h)/2)
 	sent, sentBytes := h.head.Sent()
 	unsent, unsentBytes := h.head.Len()-sent, h.head.Bytes()-sentBytes
-	messages = min(most-unsent, l.Messages/2-h.head.Len(), st.memoryRoom(h)/2)
-	bytes = min(readerBytes-unsentBytes, l.Bytes/2-h.head.Bytes())
+	messages = min(most-unsent, l.Messages/part-h.head.Len(), st.memoryRoom(h)/2)
+	bytes = min(readerBytes-unsentBytes, l.Bytes/part-h.head.Bytes())
 	if h.head.Len() == 0 {
 		return max(messages, 1), max(bytes, 1), true
 	}
