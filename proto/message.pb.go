@@ -51,8 +51,8 @@ type Message struct {
 	// published_us, of format 13, is when its PUBLISH was read, in microseconds since 1970 by the clock of that
 	// node. Only some messages have it, and only a metric uses it.
 	PublishedUs uint64 `protobuf:"fixed64,9,opt,name=published_us,json=publishedUs,proto3" json:"published_us,omitempty"`
-	// received_us, of format 13, is Entry.wall_us of the entry that first stored the message for a connector.
-	// It is 0 if no connector has got it.
+	// received_us, of format 13, is the wall time at which the message was first stored. It is 0 until a connector
+	// gets the message, or it is copied to another place later on.
 	ReceivedUs uint64 `protobuf:"fixed64,10,opt,name=received_us,json=receivedUs,proto3" json:"received_us,omitempty"`
 	// user, of format 14, is the publisher's user name. Only a node with a connector that writes it sets it.
 	User string `protobuf:"bytes,11,opt,name=user,proto3" json:"user,omitempty"`

@@ -31,6 +31,7 @@ type recorder struct {
 	rows   rows
 	emit   func(*shoalpb.Load) error
 	clock  uint64 // the shard's clock at the time of the copy
+	epoch  shard.Epoch
 	counts *shoalpb.BackupCounts
 	load   *shoalpb.Load
 	size   int
@@ -75,10 +76,10 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func (s *Source) emitRecords(r rows, clock uint64, req *shoalpb.CopyRequest, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoalpb.CopyRequest, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
 	x := &recorder{rows: r, emit: emit, source: s, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
-	x.request = req
+	x.request, x.epoch = req, epoch
 	if x.spools, err = spool.Views(r.Scan); err != nil {
 		return nil, err
 	}
@@ -123,7 +124,7 @@ func (x *recorder) flush() error {
 	return x.emit(load)
 }
 
-// body returns a stored message with the rest of its Message Expiry Interval.
+// body returns a stored message with the rest of its Message Expiry Interval, and with its time.
 func (x *recorder) body(number uint64) (*shoalpb.Message, error) {
 	v, err := x.rows.Read(shard.BodyRow(number))
 	if err != nil {
@@ -141,7 +142,7 @@ func (x *recorder) decode(v []byte) (*shoalpb.Message, error) {
 		return nil, err
 	}
 	m.PublishedUs = 0 // no part of the file's format
-	return shard.Remaining(m, at, x.clock), nil
+	return shard.Remaining(m, at, x.clock).WithReceived(x.epoch.WallUs(at)), nil
 }
 
 func (x *recorder) retained(_, v []byte) error {
@@ -177,6 +178,7 @@ func (x *recorder) due(_, v []byte) error {
 func (x *recorder) addDue(d *shoalpb.LoadDue) error {
 	if d.Pick == nil {
 		x.counts.Wills++
+		d.Message.ReceivedUs = 0 // it is yet to be published
 	} else {
 		x.counts.Queued++
 	}
@@ -373,7 +375,7 @@ func (x *recorder) session(k, v []byte) error {
 		for _, c := range snapshot.Waiting {
 			if c.Qos > 0 {
 				c.Message.PublishedUs = 0
-				c.Message, c.AtMs = shard.Remaining(c.Message, c.AtMs, x.clock), 0
+				c.Message, c.AtMs = shard.Remaining(c.Message, c.AtMs, x.clock).WithReceived(x.epoch.WallUs(c.AtMs)), 0
 				s.Waiting = append(s.Waiting, c)
 			}
 		}

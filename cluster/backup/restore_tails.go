@@ -50,7 +50,8 @@ func (r *Restore) loadTails(ctx context.Context, source uint32) error {
 // loadTail loads a run of records, and returns how many the shard has of that tail.
 func (r *Restore) loadTail(ctx context.Context, source uint32, t *shoalpb.LoadTail) (uint64, error) {
 	for _, x := range t.Records {
-		r.reduceExpiry(x.Message) // the shard counts those that have expired
+		r.reduceExpiry(x.Message)                           // the shard counts those that have expired
+		x.Message = x.Message.WithReceived(1000 * x.WallMs) // or it would lose its time when it leaves the tail
 	}
 	shard, end := r.shardOf(t.Client), t.First+uint64(len(t.Records))
 	reply, err := r.send(ctx, shard, &shoalpb.Load{Source: source, Tails: []*shoalpb.LoadTail{t}})

@@ -132,7 +132,7 @@ func (list shards) backup(t testing.TB) []byte {
 		if end.Heard, err = lastReceived(meta); err != nil {
 			t.Fatal(err)
 		}
-		end.Counts, err = new(Source).emitRecords(rows, meta.ClockMs, &shoalpb.CopyRequest{Histories: true}, func(l *shoalpb.Load) error {
+		end.Counts, err = new(Source).emitRecords(rows, meta.ClockMs, 0, &shoalpb.CopyRequest{Histories: true}, func(l *shoalpb.Load) error {
 			b, err := packer.pack(l)
 			blocks = append(blocks, b)
 			return err

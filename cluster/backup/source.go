@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/task"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -182,7 +183,7 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 		return err
 	}
 	begun, blocks := time.Now(), new(packer)
-	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), req, func(l *shoalpb.Load) error {
+	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), shard.EpochOf(g.Clock().Now(), g.Clock().Wall().UnixMicro()), req, func(l *shoalpb.Load) error {
 		b, err := blocks.pack(l)
 		if err != nil {
 			return err

@@ -118,9 +118,9 @@ func (dp *dispatcher) addMessage(p *shoalpb.Dispatch, d shard.Due) {
 	if to := p.GetTargets(); d.Pick == nil || d.Message == nil || len(to) == 0 || to[0].Node != "" || to[0].Group != dp.shard.replica.ID() {
 		return
 	}
-	if p.Message = d.Message; d.Message.ExpiryMs != nil {
+	if p.Message = d.Message.WithReceived(dp.shard.epoch().WallUs(d.Stored.At)); d.Message.ExpiryMs != nil {
 		left := d.Until - min(d.Until, dp.shard.replica.Clock().Now())
-		p.Message = shoalpb.Clone(d.Message)
+		p.Message = shoalpb.Clone(p.Message)
 		p.Message.ExpiryMs = &left
 	}
 }

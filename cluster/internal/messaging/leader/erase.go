@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -31,15 +32,14 @@ func (w waitsFor) Error() string { return string(w) }
 
 // erasePage is one such page. One goroutine owns it.
 type erasePage struct {
-	shard *ledShard
-	files *historyFiles
-	req   *shoalpb.EraseRequest
-	reply *shoalpb.EraseReply
-	at    *shoalpb.EraseCursor
-	// now and nowUs are one moment on the shard's clock and in wall time.
-	now, nowUs uint64
-	began      time.Time
-	scanned    int // bytes
+	shard   *ledShard
+	files   *historyFiles
+	req     *shoalpb.EraseRequest
+	reply   *shoalpb.EraseReply
+	at      *shoalpb.EraseCursor
+	epoch   shard.Epoch
+	began   time.Time
+	scanned int // bytes
 }
 
 // AcceptErase answers a request at the shard's leader.
@@ -54,7 +54,7 @@ func (l *Leads) AcceptErase(ctx context.Context, r *shoalpb.EraseRequest) *shoal
 		at: cmp.Or(proto.CloneOf(r.Cursor), &shoalpb.EraseCursor{}), began: time.Now(),
 	}
 	if !lead.readConfirmed(ctx, func(_ *Machine, now uint64) {
-		p.now, p.nowUs = now, uint64(lead.shard.replica.Clock().Wall().UnixMicro())
+		p.epoch = shard.EpochOf(now, lead.shard.replica.Clock().Wall().UnixMicro())
 	}) {
 		return notLeader
 	}
@@ -146,11 +146,6 @@ func (p *erasePage) settle(ctx context.Context) error {
 
 func (p *erasePage) hasTopic(name string) bool { return history.ErasedBy(p.req.Erasure, name) >= 0 }
 
-// wallUs converts a time of the shard's clock.
-func (p *erasePage) wallUs(at uint64) uint64 {
-	return p.nowUs + 1000*at - min(1000*p.now, p.nowUs+1000*at)
-}
-
 func (p *erasePage) count(h shard.Holder, messages uint64) {
 	switch found := p.reply.Found; {
 	case h.History != "":
@@ -164,6 +159,7 @@ func (p *erasePage) count(h shard.Holder, messages uint64) {
 
 func (p *erasePage) nextRetained(ctx context.Context) (done bool, err error) {
 	var list []*shoalpb.ErasedValue
+	var entries []shard.HeadEntry
 	var place string
 	var more bool
 	e := p.req.Erasure
@@ -171,12 +167,20 @@ func (p *erasePage) nextRetained(ctx context.Context) (done bool, err error) {
 		return true, nil
 	}
 	p.shard.replica.Read(func(m *Machine) {
-		place, more = m.RetainedBodies(e.Filters[p.at.Filter], string(p.at.Name), func(name string, body, at uint64) {
-			if p.scanned += eraseItemBytes + len(name); history.ErasedBy(e, name) == int(p.at.Filter) && e.HasTime(p.wallUs(at)) {
-				list = append(list, &shoalpb.ErasedValue{Topic: name, Body: body})
+		place, more = m.RetainedBodies(e.Filters[p.at.Filter], string(p.at.Name), func(name string, x shard.HeadEntry) {
+			if p.scanned += eraseItemBytes + len(name); history.ErasedBy(e, name) == int(p.at.Filter) {
+				list, entries = append(list, &shoalpb.ErasedValue{Topic: name, Body: x.Body}), append(entries, x)
 			}
 		})
 	})
+	if e.SinceUs != 0 || e.UntilUs != 0 { // a restored message has its time in its body
+		selected := map[uint64]bool{}
+		for len(entries) > 0 {
+			n, bytes := p.selectBodies(entries, selected)
+			entries, p.scanned = entries[n:], p.scanned+bytes
+		}
+		list = slices.DeleteFunc(list, func(x *shoalpb.ErasedValue) bool { return !selected[x.Body] })
+	}
 	for rest := list; len(rest) > 0 && !p.req.DryRun; {
 		n, size := 0, 0
 		for ; n < len(rest) && size < eraseEntryBytes; n++ {

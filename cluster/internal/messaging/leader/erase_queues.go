@@ -104,7 +104,7 @@ func (p *erasePage) selectBodies(entries []shard.HeadEntry, selected map[uint64]
 	}
 	for _, e := range entries[:n] {
 		m := cmp.Or(e.Message, loaded[e.Body].Message) // nil if it was finished meanwhile
-		if m != nil && p.hasTopic(m.Topic) && p.req.Erasure.HasTime(cmp.Or(m.ReceivedUs, p.wallUs(e.At))) {
+		if m != nil && p.hasTopic(m.Topic) && p.req.Erasure.HasTime(cmp.Or(m.ReceivedUs, p.epoch.WallUs(e.At))) {
 			selected[e.Body] = true
 		}
 	}

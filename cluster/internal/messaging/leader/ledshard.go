@@ -26,6 +26,20 @@ type ledShard struct {
 	heirs   heirs
 	// erases counts the searches of the queues for messages to erase. A page of a history that was read before one may have some.
 	erases atomic.Uint64
+	// lastEpoch is what epoch has returned last.
+	lastEpoch atomic.Int64
+}
+
+// epoch converts the shard's clock to wall time. It ignores the jitter of reading two clocks, so that all copies of a retained
+// message are equal, and can share their body.
+func (s *ledShard) epoch() shard.Epoch {
+	const jitterUs = 100_000
+	clock := s.replica.Clock()
+	last, now := s.lastEpoch.Load(), int64(shard.EpochOf(clock.Now(), clock.Wall().UnixMicro()))
+	if max(now-last, last-now) > jitterUs {
+		s.lastEpoch.CompareAndSwap(last, now)
+	}
+	return shard.Epoch(s.lastEpoch.Load())
 }
 
 func (s *ledShard) fenceNumber() (number uint64) {

@@ -129,8 +129,20 @@ func (s *outboxSender) readOutbox(after uint64, bytes int) (first uint64, comman
 		if m.term <= s.shard.term { // otherwise another node leads, and counts what it sends: see outboxes.sentToFenced
 			first, commands, missing = m.Outbox(s.target, after, bytes, now)
 		}
+		for i, c := range commands {
+			if isHandover(c) {
+				c.Append.Message = c.Append.Message.WithReceived(s.shard.epoch().WallUs(m.OutboxStoredAt(s.target, first+uint64(i))))
+			}
+		}
 	})
 	return first, commands, missing
+}
+
+// isHandover reports whether a command passes a message from one member of a Shared Subscription to another. That may be long after it
+// was published.
+func isHandover(c *shoalpb.Command) bool {
+	picks := c.Append.GetPicks()
+	return len(picks) > 0 && picks[0].Only
 }
 
 // Dial implements streamloop.Stream.
@@ -218,6 +230,8 @@ func (s *outboxSender) loadMissing(commands []*shoalpb.Command, missing []shard.
 		left := shard.Remaining(m.Message, m.at, now)
 		if c := commands[x.Index]; c.Retain != nil {
 			c.Retain.Message = left
+		} else if isHandover(c) {
+			c.Append.Message = left.WithReceived(s.shard.epoch().WallUs(m.at))
 		} else {
 			c.Append.Message = left
 		}

@@ -86,6 +86,7 @@ func (l *Lead) readRetainedPage(req *shoalpb.RetainedRequest) (r *shoalpb.Retain
 	if req.Messages > 0 && req.Bytes > 0 {
 		most, room = min(most, int(req.Messages)), min(room, int(req.Bytes))
 	}
+	epoch := l.shard.epoch()
 	l.shard.replica.Read(func(m *Machine) {
 		now = max(l.shard.replica.Clock().Now(), m.Clock())
 		r.After, r.More = m.Retained(req.Filter, req.After, now, func(msg *shoalpb.Message, at shard.Stored) bool {
@@ -94,7 +95,7 @@ func (l *Lead) readRetainedPage(req *shoalpb.RetainedRequest) (r *shoalpb.Retain
 				return false
 			}
 			bytes += at.Size
-			r.Messages = append(r.Messages, msg)
+			r.Messages = append(r.Messages, msg.WithReceived(epoch.WallUs(at.At)))
 			if msg == nil {
 				missing = append(missing, at.Body)
 			}
@@ -116,7 +117,7 @@ func (l *Lead) loadMissingRetained(messages []*shoalpb.Message, missing []uint64
 	if len(missing) == 0 {
 		return true
 	}
-	found := l.shard.loadMessages(slices.Clone(missing))
+	found, epoch := l.shard.loadMessages(slices.Clone(missing)), l.shard.epoch()
 	for i, m := range messages {
 		if m != nil {
 			continue
@@ -125,7 +126,7 @@ func (l *Lead) loadMissingRetained(messages []*shoalpb.Message, missing []uint64
 		if !ok {
 			return false
 		}
-		messages[i], missing = shard.Remaining(stored.Message, stored.at, now), missing[1:]
+		messages[i], missing = shard.Remaining(stored.Message, stored.at, now).WithReceived(epoch.WallUs(stored.at)), missing[1:]
 	}
 	return true
 }

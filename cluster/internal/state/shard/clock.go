@@ -60,3 +60,12 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 	}
 	return clockMs, clockMs != body.Never
 }
+
+// Epoch is the wall time at which a shard's clock was 0, in microseconds since 1970.
+type Epoch int64
+
+// EpochOf returns the epoch of a clock that shows a value at a wall time.
+func EpochOf(clock uint64, wallUs int64) Epoch { return Epoch(wallUs - 1000*int64(clock)) }
+
+// WallUs converts a time of the shard's clock.
+func (e Epoch) WallUs(at uint64) uint64 { return uint64(max(int64(e)+1000*int64(at), 0)) }

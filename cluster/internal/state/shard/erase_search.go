@@ -31,10 +31,10 @@ func (m *machine) HasDispatched(mark uint64) bool {
 // AwaitOutboxes returns a function that reports whether the targets have answered all that the outboxes have now.
 func (m *machine) AwaitOutboxes() (isDone func() bool) { return m.outboxes.Await() }
 
-// RetainedBodies visits the retained messages of Registers, and the expired ones too. at is the shard's clock when one was stored.
-func (m *machine) RetainedBodies(filter, after string, visit func(topic string, body, at uint64)) (place string, more bool) {
+// RetainedBodies visits the retained messages of Registers, and the expired ones too.
+func (m *machine) RetainedBodies(filter, after string, visit func(topic string, e HeadEntry)) (place string, more bool) {
 	return m.retained.topics.MatchNamesAfter(filter, after, retainedScan, func(_ string, r *register) bool {
-		visit(r.topic, r.body.Seq, r.body.At)
+		visit(r.topic, HeadEntry{Body: r.body.Seq, At: r.body.At, Message: r.body.Message, Size: r.body.Bytes()})
 		return true
 	})
 }
@@ -87,7 +87,7 @@ func (m *machine) Queues(client string, hasTopic func(string) bool, yield func(H
 	})
 }
 
-// HeadEntry is an entry of a queue.
+// HeadEntry is an entry of a queue, or a retained message.
 type HeadEntry struct {
 	Seq, Body, At uint64
 	// Message is nil if only the state file has it. Size is about its memory.

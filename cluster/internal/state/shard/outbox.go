@@ -133,6 +133,11 @@ func (m *machine) Outbox(t *shoalpb.Target, after uint64, maxBytes int, now uint
 	return m.outboxes.Read(t, after, maxBytes, now)
 }
 
+// OutboxStoredAt returns when the message of an entry that Outbox has just returned was stored.
+func (m *machine) OutboxStoredAt(t *shoalpb.Target, n uint64) uint64 {
+	return m.outboxes.StoredAt(t, n)
+}
+
 // Retaining marks how far the shard had got, at some time, with sending on the retained messages that
 // are due or in its outboxes.
 type Retaining struct {

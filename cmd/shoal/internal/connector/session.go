@@ -159,7 +159,8 @@ func (s *Session) storeRejected(ctx context.Context, list []rejection) error {
 			if err != nil {
 				return fmt.Errorf("encode a rejected message: %w", err)
 			}
-			c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: rest[0].Seq, Message: &shoalpb.Message{Topic: rest[0].Message.Topic, Payload: payload, Qos: 1}})
+			outer := &shoalpb.Message{Topic: rest[0].Message.Topic, Payload: payload, Qos: 1, ReceivedUs: rest[0].Message.ReceivedUs}
+			c.Entries = append(c.Entries, &shoalpb.ConnectorEntry{Seq: rest[0].Seq, Message: outer})
 			size += len(payload) + len(rest[0].Message.Topic)
 		}
 		if err := s.change(ctx, c); err != nil {

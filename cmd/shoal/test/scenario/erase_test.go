@@ -411,6 +411,9 @@ func TestEraseCommand(t *testing.T) {
 		c.Machine(2).Kill()
 		expectFailure(t, p, "history h          1\n", "erase", "t/door", since)
 		expectFailure(t, p, "add --force", "erase", "nothing")
+		for _, flag := range []string{"--since=", "--until=", "--until=0001-01-01T00:00:00Z"} {
+			expectFailure(t, p, "is empty", "erase", "t/door", "--force", flag)
+		}
 		expectFailure(t, p, `FILTER "a/#/b"`, "erase", "a/#/b", "--force")
 		expectOutput(t, p, "wiped them from their files.\nThese nodes are down, and wipe their files when they return: "+c.Machine(2).Name+".\nBackups and the targets of connectors are not covered.",
 			"erase", "t/door", since, "--force", "--wait")

@@ -105,11 +105,13 @@ type Stored struct {
 	Body uint64
 	// Size is approximately how much memory the message takes.
 	Size int
+	// At is the shard's clock when the message was stored.
+	At uint64
 }
 
 // Stored returns where to find the message.
 func (b *Body) Stored() Stored {
-	s := Stored{Size: b.Bytes()}
+	s := Stored{Size: b.Bytes(), At: b.At}
 	if b.Message == nil {
 		s.Body = b.Seq
 	}

@@ -61,6 +61,12 @@ func (s *Set) Read(t *shoalpb.Target, after uint64, maxBytes int, now uint64) (f
 	return first, commands, missing
 }
 
+// StoredAt returns when the message of an unanswered entry was stored.
+func (s *Set) StoredAt(t *shoalpb.Target, n uint64) uint64 {
+	o := s.Find(t)
+	return o.entries[n-o.base].Body.At
+}
+
 // Mark records which retained messages were in the outboxes at some time.
 type Mark map[*Outbox]uint64 // the number of the last entry with a retained message
 

@@ -42,6 +42,11 @@ Backups and the targets of connectors keep their copies.
 		if q.Since, q.Until, err = span.resolve(time.Now()); err != nil {
 			return err
 		}
+		for name, at := range map[string]time.Time{"since": q.Since, "until": q.Until} {
+			if cmd.Flag(name).Changed && at.IsZero() { // an unset shell variable must not erase more
+				return cli.Usage(fmt.Errorf("--%s is empty; give it a time, or leave it out", name))
+			}
+		}
 		all, err := a.erase(cmd.Context(), q)
 		if err != nil {
 			return err
