@@ -3,12 +3,12 @@ package histories
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/histories/definition"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -37,7 +37,7 @@ type Coverage struct {
 }
 
 const (
-	forever  = math.MaxUint64
+	forever  = definition.Forever
 	minuteUs = uint64(time.Minute / time.Microsecond)
 )
 
@@ -88,7 +88,7 @@ func coverageOf(i *shoalpb.HistoryInfo, q *Query, asked period) (c Coverage) {
 
 // unkept returns the times in which a history did not keep some of its topics that a query selects.
 func unkept(state *shoalpb.HistoryState, q *Query, asked period) (gaps []gap) {
-	kept := keptPeriods(state)
+	kept := definition.Kept(state, nil)
 	filters := q.mount(q.Filters)
 	if len(filters) == 0 {
 		filters = []string{""} // all topics, also those with $
@@ -97,19 +97,15 @@ func unkept(state *shoalpb.HistoryState, q *Query, asked period) (gaps []gap) {
 		isKnown := false
 		for _, k := range kept {
 			// Topics that were given up before the range are no part of the answer, like those that it never had.
-			if k.until <= asked.since || wanted != "" && !topic.Intersects(wanted, k.filter) {
+			if k.UntilUs <= asked.since || wanted != "" && !topic.Intersects(wanted, k.Filter) {
 				continue
 			}
 			isKnown = true
-			if k.contains(asked) {
+			if (period{k.SinceUs, k.UntilUs}).contains(asked) {
 				continue
 			}
-			name := k.filter
-			if wanted != "" && topic.Covers(k.filter, wanted) {
-				name = wanted
-			}
-			for _, p := range timesWithout(kept, k.filter, wanted) {
-				gaps = append(gaps, gap{p, "not_kept", []string{name}})
+			for _, p := range kept.Without(k.Filter, wanted) {
+				gaps = append(gaps, gap{period{p.SinceUs, p.UntilUs}, "not_kept", []string{p.Filter}})
 			}
 		}
 		if !isKnown && len(q.Filters) > 0 {
@@ -117,43 +113,6 @@ func unkept(state *shoalpb.HistoryState, q *Query, asked period) (gaps []gap) {
 		}
 	}
 	return gaps
-}
-
-type keptPeriod struct {
-	period
-	filter string
-}
-
-// keptPeriods returns when a history had each filter, by the beginning. A filter from before release 0.9.0 counts as
-// being as old as the history.
-func keptPeriods(state *shoalpb.HistoryState) (kept []keptPeriod) {
-	for _, p := range state.Kept {
-		kept = append(kept, keptPeriod{period{cmp.Or(p.SinceUs, state.Id), periodOf(p).until}, p.Filter})
-	}
-	if len(kept) == 0 {
-		for _, f := range state.Definition.Filters {
-			kept = append(kept, keptPeriod{period{state.Id, forever}, f})
-		}
-	}
-	slices.SortStableFunc(kept, func(a, b keptPeriod) int { return cmp.Compare(a.since, b.since) })
-	return kept
-}
-
-// timesWithout returns the times in which no kept filter had all topics that match both filter and wanted, which may be "".
-func timesWithout(kept []keptPeriod, filter, wanted string) (list []period) {
-	end := uint64(0)
-	for _, k := range kept {
-		if topic.Covers(k.filter, filter) || wanted != "" && topic.Covers(k.filter, wanted) {
-			if end < k.since {
-				list = append(list, period{end, k.since})
-			}
-			end = max(end, k.until)
-		}
-	}
-	if end < forever {
-		list = append(list, period{end, forever})
-	}
-	return list
 }
 
 // joined sorts gaps, makes one of those with the same time, and leaves out each that lies in a gap of all topics.

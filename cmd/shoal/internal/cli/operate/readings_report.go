@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -37,6 +38,8 @@ type readingsReport struct {
 	// Skipped counts the topics to which no limit applies, and Similar has fields that may have been meant.
 	Skipped int      `json:"skipped,omitempty"`
 	Similar []string `json:"similar,omitempty"`
+	// CheckedSince is present if retention has cut the window short.
+	CheckedSince time.Time `json:"checked_since,omitzero"`
 	// Incomplete says why topics or values may be missing.
 	Incomplete []string       `json:"incomplete,omitempty"`
 	Items      []readings.Row `json:"items"`
@@ -70,6 +73,9 @@ func (r *readingsReport) add(page *readings.List, isFirst bool) {
 		if !slices.Contains(r.Incomplete, reason) {
 			r.Incomplete = append(r.Incomplete, reason)
 		}
+	}
+	if page.CheckedSince.After(r.CheckedSince) {
+		r.CheckedSince = page.CheckedSince
 	}
 	if isFirst {
 		r.Topics, r.Skipped, r.Similar, r.Unmatched, r.hasHistory = page.Topics, page.Skipped, page.Similar, page.Unmatched, len(page.Histories) > 0
@@ -134,6 +140,9 @@ func (r *readingsReport) judge() {
 		r.Status, r.Summary = statusOK, fmt.Sprintf("%d of %d topics pass", r.Topics-r.Skipped, r.Topics)
 		if r.Skipped > 0 {
 			r.Summary += "; the others have no field with a limit"
+		}
+		if !r.CheckedSince.IsZero() {
+			r.Summary += "; checked only since " + localTimeText(r.CheckedSince) + ", because a history has deleted its older messages"
 		}
 	}
 	// Nagios and its heirs take what follows a | for measurements.

@@ -63,6 +63,9 @@ func Matches(filter, name string) bool { return topic.MatchOne(resolve(filter, n
 // Intersects is topic.Intersects for such filters.
 func Intersects(a, b string) bool { return topic.Intersects(resolve(a, b), resolve(b, a)) }
 
+// Covers is topic.Covers for such filters.
+func Covers(a, b string) bool { return topic.Covers(resolve(a, b), b) }
+
 // resolve replaces anyReserved in a filter with the first level of another filter or name, if it matches that level.
 func resolve(filter, other string) string {
 	if rest, ok := strings.CutPrefix(filter, anyReserved); ok && strings.HasPrefix(other, "$") {

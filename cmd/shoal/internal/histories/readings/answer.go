@@ -31,6 +31,8 @@ type List struct {
 	// AsOf is present if so many messages arrive that those since this time have not been read yet. searching_before is then
 	// present too. It is at most 4 seconds ago, and never there with monitor.
 	AsOf time.Time `json:"as_of,omitzero"`
+	// CheckedSince is present if retention has cut the window short. Samples up to this time may not have been checked.
+	CheckedSince time.Time `json:"checked_since,omitzero"`
 	// Full means that topics of the filter may be missing, because the memory for them is used up.
 	Full bool `json:"full,omitempty"`
 	// FullAt is how the missing topics begin that were dropped last, which shows who floods the history.

@@ -37,7 +37,7 @@ type Service struct {
 // New returns a Service.
 func New(c Cluster) *Service { return &Service{cluster: c} }
 
-// histories returns the one that reaches back furthest first. missing are the shards that did not answer.
+// histories returns all of the cluster. missing are the shards that did not answer.
 func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, missing []string, err error) {
 	s.mu.Lock()
 	list, isFresh := s.known, time.Since(s.knownAt) < knownTime
@@ -46,9 +46,6 @@ func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, m
 		return list, nil, nil
 	}
 	page, err := s.cluster.Histories(ctx)
-	slices.SortFunc(page.Items, func(a, b *shoalpb.HistoryInfo) int { // an empty history has the time 0, and comes last
-		return cmp.Or(cmp.Compare(a.FirstWallUs-1, b.FirstWallUs-1), strings.Compare(a.State.Definition.Name, b.State.Definition.Name))
-	})
 	if err == nil && len(page.Missing) == 0 {
 		s.mu.Lock()
 		s.known, s.knownAt = page.Items, time.Now()
@@ -57,7 +54,7 @@ func (s *Service) histories(ctx context.Context) (list []*shoalpb.HistoryInfo, m
 	return page.Items, page.Missing, err
 }
 
-// List returns the first rows of a query. A topic that several histories keep comes from the one that reaches back furthest,
+// List returns the first rows of a query. A topic that several histories keep comes from the one that has had it longest,
 // and is read with the keys of all.
 func (s *Service) List(ctx context.Context, q Query) (List, error) {
 	began := time.Now()
@@ -91,26 +88,29 @@ func (s *Service) list(ctx context.Context, q Query) (List, error) {
 	if len(missing) > 0 {
 		l.Problems = []string{"histories may be missing: no leader in " + strings.Join(missing, ", ")}
 	}
-	var parts []leaderPart
-	var kept []string // by the histories so far
-	areRowsSplit := false
 	var visible []*shoalpb.HistoryInfo
+	var keepers []*keeper
 	for _, h := range all {
-		if h = definition.InTenant(h, q.Namespace); h != nil {
-			visible = append(visible, h)
+		if own := definition.InTenant(h, q.Namespace); own != nil {
+			visible, keepers = append(visible, own), append(keepers, &keeper{own, definition.Kept(h.State, q.Namespace)})
 		}
 	}
-	for _, h := range visible {
+	var parts []leaderPart
+	var kept []string // by the shares so far
+	areRowsSplit, sources := false, sourcesOf(keepers, &q)
+	for _, h := range sources.shares() {
 		d := h.State.Definition
-		if q.Filter != "" && !slices.ContainsFunc(d.Filters, func(f string) bool { return definition.Intersects(f, q.Filter) }) {
-			continue
-		}
 		parts = append(parts, leaderPart{h.Leader, Part{
-			History: d.Name, Topics: d.Filters, Excluded: slices.Concat(kept, q.Exclude),
+			History: d.Name, Topics: h.filters, Excluded: slices.Concat(kept, q.Exclude),
 			Shared: definition.SharedWith(d, visible), KnowsShared: len(missing) == 0,
 		}})
-		areRowsSplit = areRowsSplit || mayShareRows(kept, d.Filters, q.GroupLevel)
-		kept, l.Histories = append(kept, d.Filters...), append(l.Histories, d.Name)
+		areRowsSplit = areRowsSplit || mayShareRows(kept, h.filters, q.GroupLevel)
+		if kept = append(kept, h.filters...); slices.Contains(l.Histories, d.Name) {
+			continue
+		}
+		if l.Histories = append(l.Histories, d.Name); q.hasWindow() {
+			sources.noteWindow(&l, h.keeper, &q)
+		}
 	}
 	if areRowsSplit {
 		s.listSplitRows(ctx, &l, &q, parts)

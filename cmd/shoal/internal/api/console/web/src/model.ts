@@ -951,6 +951,7 @@ export interface ReadingList {
   histories: string[];
   searching_before?: string;
   as_of?: string;
+  checked_since?: string;
   full?: boolean;
   full_at?: string;
   problems?: string[];
