@@ -24,7 +24,7 @@ const (
 	Listed Doubt = "list"
 	// BadTime means that the key time has found what cannot be read.
 	BadTime Doubt = "time"
-	// Renamed means that the field has limits, and later messages have a similar field in its place.
+	// Renamed means that the field has limits, and other messages have a similar field in its place.
 	Renamed Doubt = "renamed"
 )
 

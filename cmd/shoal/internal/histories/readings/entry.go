@@ -15,7 +15,7 @@ const (
 	fewValues = 16
 
 	// About what these take, with their places in maps and lists, and without their texts.
-	entryBytes, extrasBytes, raritiesBytes, valueBytes, nameBytes, placeBytes, headerBytes = 160, 96, 32, 48, 80, 48, 16
+	entryBytes, extrasBytes, raritiesBytes, valueBytes, nameBytes, placeBytes, headerBytes = 160, 96, 48, 48, 80, 48, 16
 )
 
 // entry is what an index knows of a topic. Messages may be added in any order, and more than once. Most entries of a large
@@ -61,7 +61,8 @@ type extras struct {
 // rarities is what few entries have.
 type rarities struct {
 	witnesses []*witness
-	timelines *timelines // nil without the key time
+	timelines *timelines     // nil without the key time
+	births    *earlierBirths // may be nil
 }
 
 // fieldValue is the latest one of a field.
@@ -194,7 +195,7 @@ func (e *entry) bytes() int {
 			}
 		}
 		if x.rarities != nil {
-			n += raritiesBytes + x.rarities.timelines.bytes() + e.witnessBytes(payload.NamesDevice)
+			n += raritiesBytes + x.rarities.timelines.bytes() + x.rarities.births.bytes() + e.witnessBytes(payload.NamesDevice)
 		}
 	}
 	return n
@@ -457,6 +458,7 @@ func (e *entry) forgetBefore(all *names, first uint64) {
 		return v.end <= first && math.IsNaN(v.number) && (e.timelines() == nil || v.kind() != payload.Plain)
 	})
 	if x := e.extras; x != nil {
+		e.forgetBirths(first)
 		for _, event := range [...]*payload.Event{&x.life.Birth, &x.life.Death} {
 			if event.End <= first {
 				*event = payload.Event{}

@@ -414,7 +414,7 @@ func (e *entry) noteSparkplug(t sparkplug.Topic, at stamp, data []byte) {
 		x.node = t.OfNode("NDATA")
 	}
 	switch {
-	case t.IsBirth() && x.life.NoteBirth(at.end, data):
+	case t.IsBirth() && e.noteBirth(at.end, data):
 		x.birthUs = at.wallUs
 	case t.IsDeath() && at.end > x.life.Death.End:
 		x.life.Death = payload.Event{End: at.end, Birth: payload.ParseBirth(data)}

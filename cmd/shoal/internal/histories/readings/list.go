@@ -94,15 +94,21 @@ func (l *lister) check(f *fact) (isOutside, isUnchecked bool) {
 	return isOutside, isUnchecked || isInDoubt && !isOutside
 }
 
+// judge adds to a fact of the open entry what only matters if it has limits. name is that of the field in its row.
+func (l *lister) judge(f *fact, prefix, name string) {
+	if _, hasLimits := l.Limits[name]; hasLimits {
+		l.suspectRenaming(f, prefix, name)
+		l.applyWindow(f, name)
+		l.addRivalNames(f, prefix, name)
+	}
+}
+
 // applyWindow adds the window to a fact of the open entry, until the next call. name is that of the field in its row.
 func (l *lister) applyWindow(f *fact, name string) {
 	if l.window == nil {
 		return
 	}
-	i, hasLimits := slices.BinarySearch(l.window.fields, name)
-	if !hasLimits {
-		return
-	}
+	i, _ := slices.BinarySearch(l.window.fields, name)
 	l.extremes = l.window.extremes(&l.view, i, time.UnixMicro(int64(l.nowUs)))
 	if f.window = &l.extremes; f.unknown == "" && !math.IsNaN(f.number) {
 		f.window.add(sample{f.number, cmp.Or(f.sampleUs, f.wallUs)})
@@ -148,8 +154,7 @@ func (l *lister) marks() marks {
 	l.found = l.found[:0]
 	for i, name := range l.limited {
 		if f, ok := l.view.field(name); ok {
-			l.suspectRenaming(&f, "", name)
-			l.applyWindow(&f, name)
+			l.judge(&f, "", name)
 			isOutside, isUnchecked := l.check(&f)
 			m.isOutside, m.isUnchecked, l.isFound[i] = m.isOutside || isOutside, m.isUnchecked || isUnchecked, true
 			m.isSkipped, l.found = false, append(l.found, name)
@@ -392,8 +397,7 @@ func (l *lister) values(prefix string, asked []string, withAll, isShown bool) (v
 		}
 		f, ok := v.field(field)
 		if ok {
-			l.suspectRenaming(&f, prefix, name)
-			l.applyWindow(&f, name)
+			l.judge(&f, prefix, name)
 		}
 		// A topic that is named like the field must have a single value, or a field with limits of its own.
 		if !ok && (field != "" || prefix == "" || len(l.limitedIn(prefix)) > 0) {

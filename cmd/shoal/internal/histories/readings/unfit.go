@@ -1,10 +1,12 @@
 package readings
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/payload"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -113,11 +115,81 @@ func addSimilar(all []string, name string) []string {
 // Sparkplug B sends only changes, and announces a new name by a birth.
 func (l *lister) suspectRenaming(f *fact, prefix, name string) {
 	e := l.view.entry
-	if _, hasLimits := l.Limits[name]; !hasLimits || f.lastEnd == 0 || f.lastEnd >= e.end || f.unknown != "" || e.isSparkplug {
+	if f.lastEnd == 0 || f.lastEnd >= e.end || f.unknown != "" || e.isSparkplug {
 		return
 	}
 	if other := l.findSimilar(prefix, name, f.lastEnd); other != "" && !hasSimilar(l.limitedIn(prefix), name) {
 		f.suspect(Renamed, other)
+	}
+}
+
+// otherNames are those under which a topic that has a field may also send its reading: they lie within the field, or end as it
+// does. That is a weak sign, since cabinet.temp is not motor.temp. So their numbers count only if they are outside the limits.
+type otherNames struct{ field, end string }
+
+func otherNamesOf(field string) otherNames { return otherNames{field, endOf(field)} }
+
+// endOf returns the last step of a name that says what is measured: temp for data.temp and for temp.value.
+func endOf(name string) (end string) {
+	begin := 0
+	step := func(until int) {
+		if text := strings.TrimPrefix(name[begin:until], "."); !payload.IsValue(text) {
+			end = text
+		}
+		begin = until
+	}
+	for parent := range payload.Parents(name) {
+		step(len(parent))
+	}
+	step(len(name))
+	return end
+}
+
+// has is false for the same field of another item in a list.
+func (o otherNames) has(name string) bool {
+	isNear := payload.Encloses(o.field, name) || isSimilar(name, o.field) || o.end != "" && strings.Contains(name, o.end) && endOf(name) == o.end
+	return isNear && payload.PathOf(name) != payload.PathOf(o.field)
+}
+
+// addRivalNames gives a field with limits the numbers as rivals that the open entry has had under other names in its place:
+// in the window, or since the field's last message.
+func (l *lister) addRivalNames(f *fact, prefix, name string) {
+	e, b, numbers := l.view.entry, l.Limits[name], noExtent
+	if f.unknown != "" || math.IsNaN(f.number) && !f.isAnswered || e.isSparkplug {
+		return
+	}
+	if l.window != nil {
+		numbers = l.window.underOtherNames(e, name, time.UnixMicro(int64(l.nowUs)))
+	}
+	if numbers == noExtent && f.end >= e.end {
+		return
+	}
+	field, _ := cutField(prefix, name)
+	names, example, facts := otherNamesOf(field), "", l.view.all()
+	for i := range facts {
+		x := &facts[i]
+		if x.kind.IsMarker() || x.isRepeat || !names.has(x.name) {
+			continue
+		}
+		other := joinField(prefix, x.name)
+		if _, hasLimits := l.Limits[other]; hasLimits {
+			if isSimilar(other, name) { // the row fits
+				return
+			}
+			continue
+		}
+		if x.end > max(f.end, f.lastEnd) && !x.isHidden {
+			numbers = numbers.with(x.number)
+		}
+		if example == "" || b.excludes(l.view.stored(x).number) {
+			example = other
+		}
+	}
+	if numbers == noExtent {
+		return
+	}
+	if f.rivals, f.rivalry = f.rivals.join(numbers), cmp.Or(f.rivalry, Renamed); b.excludesSome(numbers) {
+		f.suspect(Renamed, example)
 	}
 }
 

@@ -111,3 +111,47 @@ func TestPreviousReleasePassesNoUnfitRow(t *testing.T) {
 		}
 	}
 }
+
+// TestWindowHasOtherNames: a number under another name fails the check if it is outside, whatever has come since.
+func TestWindowHasOtherNames(t *testing.T) {
+	for _, c := range [][3]string{
+		{"temp", `{"deviceId":"o2","data":{"temp":N}}`, `{"deviceId":"o1","temp":20}`},
+		{"temp", `{"temp":{"value":N}}`, `{"temp":20}`},
+		{"", `{"value":N}`, "20"},
+		{"data.temp", `{"temp":N}`, `{"data":{"temp":20}}`},
+		{"data.temp", `{"payload":{"temp":N}}`, `{"data":{"temp":20}}`},
+		{"grouped", `t/grouped {"value":N}`, "t/grouped 20"},
+	} {
+		field, hot, cool, own := c[0], strings.Replace(c[1], "N", "95", 1), strings.Replace(c[1], "N", "60", 1), c[2]
+		inWindow(t, nil, field, "renamed?", hot, own)
+		inWindow(t, nil, field, "renamed?", own, hot, cool, own)
+		inWindow(t, nil, field, "ok", cool, own)
+		inWindow(t, nil, field, "ok", hot, "6m", own)
+	}
+	inWindow(t, nil, "temp", "ok", `{"temp":20,"case":{"temp":95}}`, `{"temp":20}`)
+	inWindow(t, nil, "temp.value", "ok", `{"temp":{"value":20}}`, `{"rpm":{"value":95}}`)
+	inWindow(t, nil, "l[a].temp", "ok", `{"l":[{"id":"a","temp":20}]}`, `{"l":[{"id":"b","temp":95}]}`)
+}
+
+// TestFieldMovesOutwards: the field keeps its number and its own age, and a second threshold ends the doubt.
+func TestFieldMovesOutwards(t *testing.T) {
+	for other, payload := range map[string]string{"temp": `{"temp":95}`, "payload.temp": `{"payload":{"temp":95}}`} {
+		for _, window := range []time.Duration{0, DefaultWindow} {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHistory("h", "#")
+				h.add("a", `{"data":{"temp":20}}`, time.Hour)
+				h.add("a", payload, 10*time.Minute)
+				h.add("b", payload, 0)
+				q := Query{Limits: limitsOf("data.temp"), Fields: []string{"data.temp"}, Window: window}
+				l := awaitList(t, q, h)
+				if expect(t, l, "a data.temp=20?(3600s), b +0"); !strings.Contains(l.Items[0].Values[0].Advice, "--max "+other+"=80") || l.Unchecked != 1 {
+					t.Errorf("%d unchecked, with the advice %q", l.Unchecked, l.Items[0].Values[0].Advice)
+				}
+				q.Limits[other] = Bounds{Max: new(100.0)}
+				if l := awaitList(t, q, h); l.Unchecked+l.Outside != 0 {
+					t.Errorf("with a second threshold, %s", text(l))
+				}
+			})
+		}
+	}
+}

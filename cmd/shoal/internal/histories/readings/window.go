@@ -72,7 +72,13 @@ type window struct {
 
 type seriesKey struct {
 	entry *entry
-	field int // in window.fields
+	// field is a place in window.fields, or see window.otherNames.
+	field int
+}
+
+// otherNames returns the key for the numbers that messages without a field have under other names.
+func (w *window) otherNames(e *entry, field int) seriesKey {
+	return seriesKey{e, len(w.fields) + field}
 }
 
 // windowFor returns the window of a query, which it makes if need be, or nil if the query has none.
@@ -182,7 +188,7 @@ func (w *window) count(bytes int) {
 }
 
 func (w *window) drop(e *entry) {
-	for i := range w.fields {
+	for i := range 2 * len(w.fields) {
 		if s := w.series[seriesKey{e, i}]; s != nil {
 			w.count(-s.bytes())
 			delete(w.series, seriesKey{e, i})
@@ -218,7 +224,7 @@ func (w *window) offer(x *index, reader *payload.Reader, r *record, startUs uint
 		return
 	}
 	if m.readings = reader.ReadAll(r.topic, r.payload); isSparkplug {
-		birth := e.extras.life.BirthAt(m.end)
+		birth := e.birthAt(m.end)
 		for i := range m.readings {
 			m.readings[i] = birth.Resolve(m.readings[i])
 			m.lacksBirth = m.lacksBirth || payload.IsAlias(m.readings[i].Name)
@@ -257,18 +263,15 @@ func (w *window) add(e *entry, m *message) {
 	step := w.stepOf(m.wallUs)
 	for i, field := range w.fieldsOf(e) {
 		found := m.find(field)
+		if m.isRecent && found.numbers == noExtremes && !e.isSparkplug {
+			w.addOtherNames(e, m, i, field)
+		}
 		if found.isEmpty() {
 			continue
 		}
-		s := w.series[seriesKey{e, i}]
+		s := w.seriesFor(seriesKey{e, i}, step)
 		if s == nil {
-			if !w.memory.hasRoomForWindows() {
-				w.full = max(w.full, step)
-				continue
-			}
-			s = new(series)
-			s.gaps[gapLeftOut], w.series[seriesKey{e, i}] = w.full, s
-			w.count(s.bytes())
+			continue
 		}
 		before := s.bytes()
 		if s.remember(e, m, field); m.isRecent {
@@ -276,6 +279,56 @@ func (w *window) add(e *entry, m *message) {
 		}
 		w.count(s.bytes() - before)
 	}
+}
+
+// seriesFor makes the series if need be. It returns nil if there is no room for that.
+func (w *window) seriesFor(key seriesKey, step uint32) *series {
+	s := w.series[key]
+	switch {
+	case s != nil:
+	case w.memory.hasRoomForWindows():
+		s = new(series)
+		s.gaps[gapLeftOut], w.series[key] = w.full, s
+		w.count(s.bytes())
+	default:
+		w.full = max(w.full, step)
+	}
+	return s
+}
+
+// addOtherNames takes a message that has no number for the field at a place. The topic may get that field only later.
+func (w *window) addOtherNames(e *entry, m *message, place int, field string) {
+	found, names := finding{numbers: noExtremes}, otherNamesOf(field)
+	for i := range m.readings {
+		r := &m.readings[i]
+		if r.Kind.IsMarker() || r.IsRepeat() || !names.has(r.Name) {
+			continue
+		}
+		if _, hasLimits := slices.BinarySearch(w.fields, joinField(memberOf(e, w.level).prefix, r.Name)); !hasLimits {
+			number, _ := r.Value()
+			found.numbers.add(sample{number, m.wallUs}) // which ignores NaN
+		}
+	}
+	if found.isEmpty() {
+		return
+	}
+	step := w.stepOf(m.wallUs)
+	if s := w.seriesFor(w.otherNames(e, place), step); s != nil {
+		s.add(&found, step)
+	} else if own := w.series[seriesKey{e, place}]; own != nil {
+		own.gaps[gapLeftOut] = max(own.gaps[gapLeftOut], step)
+	}
+}
+
+// underOtherNames returns the numbers that addOtherNames has found in the window.
+func (w *window) underOtherNames(e *entry, name string, now time.Time) extent {
+	i, _ := slices.BinarySearch(w.fields, name)
+	s := w.series[w.otherNames(e, i)]
+	if s == nil {
+		return noExtent
+	}
+	all := s.since(w.stepOf(w.startUs(now)))
+	return all.extent()
 }
 
 // extremes returns what the window has of a field of the open entry.

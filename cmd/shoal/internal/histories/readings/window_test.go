@@ -169,9 +169,21 @@ func TestWindowNamesAliases(t *testing.T) {
 			topic, payload, _ := strings.Cut(m, " ")
 			h.add(topic, payload, 0)
 		}
-		if got := verdicts(awaitList(t, Query{Limits: upTo80("temp"), Fields: []string{"temp"}, Window: time.Minute}, h)); got != "no_birth?" {
+		if got := verdicts(awaitList(t, Query{Limits: upTo80("temp"), Fields: []string{"temp"}, Window: time.Minute}, h)); got != "95!" {
 			t.Errorf("an alias of other births gives %s", got)
 		}
+	}
+	inWindow(t, nil, "temp", "ok", birth(1, 2), "1h", data(1, 21), data(2, 1500), birth(2, 1), data(2, 23), data(1, 1500))
+	inWindow(t, nil, "temp", "95!", birth(1, 2), "1h", data(1, 95), birth(2, 1), data(2, 23))
+	rebirths := repeated(20, func(i int) string { return birth(uint64(3+i), 1) })
+	inWindow(t, nil, "temp", "ok", slices.Concat(rebirths, []string{data(22, 21), birth(1, 2)})...)
+	h := newHistory("h", "#")
+	for _, m := range slices.Concat(rebirths[:1], []string{data(3, 95)}, rebirths[1:]) {
+		topic, payload, _ := strings.Cut(m, " ")
+		h.add(topic, payload, 0)
+	}
+	if got := verdicts(awaitList(t, Query{Limits: upTo80("temp"), Fields: []string{"temp"}, Window: time.Minute}, h)); got != "no_birth?" {
+		t.Errorf("an alias of a forgotten birth gives %s", got)
 	}
 }
 
