@@ -227,10 +227,23 @@ func (t *sampleTable) sampleOf(topic string, cells []cell) Sample {
 // SampleHead returns the titles of the columns of a spreadsheet.
 func SampleHead(fields []string) []string {
 	head := []string{"time", "topic", "device"}
-	for _, name := range fields {
-		head = append(head, spreadsheet.Text(cmp.Or(name, "value")))
+	for _, title := range FieldTitles(fields) {
+		head = append(head, spreadsheet.Text(title))
 	}
 	return head
+}
+
+// FieldTitles returns a title for each field that no other column has. That of a bare value is "value".
+func FieldTitles(fields []string) (titles []string) {
+	taken := []string{"local_time", "time", "topic", "device"}
+	for _, name := range fields {
+		title := cmp.Or(name, "value")
+		for slices.Contains(taken, title) || title != name && slices.Contains(fields, title) {
+			title += "_"
+		}
+		titles, taken = append(titles, title), append(taken, title)
+	}
+	return titles
 }
 
 // cells returns the row of x below SampleHead. fields are those of its query.

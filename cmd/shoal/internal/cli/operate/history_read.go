@@ -155,8 +155,8 @@ var messageFormat = rowFormat[histories.Message]{
 
 func sampleFormat(fields []string) rowFormat[histories.Sample] {
 	head := []string{"TIME", "TOPIC"}
-	for _, name := range fields {
-		head = append(head, quoteName(cmp.Or(name, "value")))
+	for _, title := range histories.FieldTitles(fields) {
+		head = append(head, quoteName(title))
 	}
 	return rowFormat[histories.Sample]{
 		tableHead: strings.Join(head, "\t"),
