@@ -22,7 +22,7 @@ func reportEndpoints() (list []endpoint) {
 		e := endpoint{method: http.MethodGet, path: x.Path, role: View, params: x.Params, answer: x.Answer, serve: func(r *request) (any, error) {
 			return r.backend.Nodes.Report(r.Context(), x, r.query.params())
 		}}
-		if x.Path == "/api/v1/delays" || x.Path == "/api/v1/ended" {
+		if x.Path == "/api/v1/bans" || x.Path == "/api/v1/delays" || x.Path == "/api/v1/ended" {
 			e = e.withTenant()
 		}
 		list = append(list, e)

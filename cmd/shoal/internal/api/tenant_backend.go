@@ -355,6 +355,10 @@ func (t tenantNodes) Report(ctx context.Context, r *peerquery.Report, p peerquer
 	}
 	answer, err := t.all.Nodes.Report(ctx, r, p)
 	switch page := answer.(type) {
+	case report.Page[types.Ban]:
+		for i := range page.Items {
+			page.Items[i].Client = own
+		}
 	case report.Page[types.Ended]:
 		for i := range page.Items {
 			page.Items[i].Client = own

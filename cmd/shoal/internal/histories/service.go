@@ -75,6 +75,8 @@ type Definition = definition.History
 // Status describes a history.
 type Status struct {
 	Definition
+	// ID differs from that of an earlier history with the same name.
+	ID string `json:"id,omitempty"`
 	// Revision changes with each field that a change can set. Only the answer about a single history has it.
 	Revision string `json:"revision,omitempty"`
 	// Declared: the configuration of the node that answers has it.
@@ -120,7 +122,7 @@ type Status struct {
 func (s *Service) statusOf(i *shoalpb.HistoryInfo) Status {
 	state, d := i.State, i.State.Definition
 	x := Status{
-		Definition: definition.Of(d), Declared: s.declared.has(d.Name), ManagedBy: d.ManagedBy,
+		Definition: definition.Of(d), ID: fmt.Sprintf("%016x", state.Id), Declared: s.declared.has(d.Name), ManagedBy: d.ManagedBy,
 		Shard: shoalpb.GroupName(i.Group), Node: i.Leader,
 		Messages: i.Messages, Bytes: i.Bytes, DiskBytes: i.FileBytes, Missing: i.Missing,
 		Erased: state.Erased, RemovedForAge: state.RemovedForAge, RemovedForSize: state.RemovedForSize, RemovedForDisk: state.RemovedForDisk, DiskFullAt: timeOf(state.DiskFullUs),
@@ -188,7 +190,7 @@ func (s *Service) Status(ctx context.Context, name string) (Status, error) {
 		return Status{}, err
 	}
 	x := s.statusOf(i)
-	x.Revision = types.RevisionOf(x.Definition)
+	x.Revision = types.RevisionOf(x.ID, x.Definition)
 	return x, nil
 }
 
@@ -254,7 +256,7 @@ func (s *Service) Change(ctx context.Context, c Change) (Status, error) {
 	}
 	was := s.statusOf(i)
 	d := was.Definition
-	if err := types.CheckRevision(c.Revision, types.RevisionOf(d), "history", c.Name); err != nil {
+	if err := types.CheckRevision(c.Revision, types.RevisionOf(was.ID, d), "history", c.Name); err != nil {
 		return was, Conflict{err}
 	}
 	d.MaxAgeSeconds, d.MaxBytes, d.Keys = *cmp.Or(c.MaxAgeSeconds, &d.MaxAgeSeconds), *cmp.Or(c.MaxBytes, &d.MaxBytes), c.keysAfter(d.Keys)

@@ -42,6 +42,8 @@ func TestConsoleChangesWhatWasConfirmed(t *testing.T) {
 	b.banWithSpace()
 	b.changeRetained()
 	b.handleDeadLetters()
+	b.replaceBan()
+	b.spareReplacements()
 	b.editRules() // last, because the first rule locks the gateway out
 }
 
@@ -240,6 +242,78 @@ func (b formsBench) banWithSpace() {
 		b.saved("Ban " + answer)
 	}
 	b.awaitResult("the bans", `[...document.querySelectorAll("tbody th")].map((e) => e.innerText).join()`, "s3,s3␣")
+}
+
+// refused clicks a button whose dialog is about a thing that has been replaced.
+func (b formsBench) refused(button, kind string) {
+	b.t.Helper()
+	b.click(button)
+	b.shows("dialog", "somebody else has replaced this "+kind+" meanwhile")
+	b.saved("Cancel")
+}
+
+func (b formsBench) replaceBan() {
+	b.n.shoal("ban", "add", "--client=thief", "--reason=stolen")
+	ask := func() {
+		b.click("Ban…")
+		b.fill("Identifier, user or address", "thief")
+		b.click("Ban")
+		b.shows("dialog", "thief is banned already, with no end")
+	}
+	b.open("#/bans", "stolen")
+	ask()
+	b.shows("dialog", `"stolen"`)
+	b.n.shoal("ban", "add", "--client=thief", "--reason=sold")
+	b.refused("Replace that ban", "ban")
+	b.shows("tbody", "sold")
+
+	b.click("End the ban of thief")
+	b.n.shoal("ban", "add", "--client=thief", "--reason=cloned")
+	b.refused("End the ban", "ban")
+	b.shows("tbody", "cloned")
+
+	ask()
+	b.saved("Replace that ban")
+	b.lacks("tbody", "cloned")
+	b.shows("tbody", "thief")
+	b.click("End the ban of thief")
+	b.saved("End the ban")
+	b.lacks("tbody", "thief")
+}
+
+// spareReplacements removes a thing and adds its name again while a dialog is open.
+func (b formsBench) spareReplacements() {
+	for _, x := range []struct {
+		kind, page, text string
+		add, remove      []string
+		dialogs          [][2]string
+	}{
+		{"user", "users", "Secrets", nil, nil, [][2]string{{"Edit…", "Save"}, {"New secret…", "Set the secret"}, {"Disable…", "Disable"}, {"Remove…", "Remove"}}},
+		{"history", "histories", "Kept in", []string{"--topic=twin/#"}, []string{"--force"}, [][2]string{{"Change…", "Save"}, {"Remove…", "Remove"}}},
+		{"tenant", "tenants", "Totals", nil, []string{"--force"}, [][2]string{{"Edit…", "Save"}, {"Disable…", "Disable"}}},
+	} {
+		add := append([]string{x.kind, "add", "twin"}, x.add...)
+		b.n.shoal(add...)
+		for _, buttons := range x.dialogs {
+			b.open("#/bans", "Operators ban")
+			b.open("#/"+x.page+"/twin", x.text)
+			b.click(buttons[0])
+			b.n.shoal(append([]string{x.kind, "remove", "twin"}, x.remove...)...)
+			b.n.shoal(add...)
+			b.refused(buttons[1], x.kind)
+		}
+		b.n.shoal(append([]string{x.kind, "remove", "twin"}, x.remove...)...) // fails if the dialog has removed it
+	}
+
+	b.open("#/retained/door", "open")
+	b.click("Delete…")
+	b.gateway.Write(&packet.Publish{Topic: []byte("door"), Payload: []byte("locked"), QoS: 1, PacketID: b.gateway.NextID(), Retain: true})
+	mqtttest.Expect[*packet.Ack](b.gateway)
+	b.refused("Delete", "message")
+	b.shows("pre", "locked")
+	b.click("Delete…")
+	b.saved("Delete")
+	b.shows("main", "no retained message")
 }
 
 func (b formsBench) changeRetained() {

@@ -29,6 +29,9 @@ func TestBanOutlivesRestart(t *testing.T) {
 		connects(packet.CodeBanned)
 		expectOutput(t, d, "client plc-7  all nodes", "ban", "list")
 		expectOutput(t, d, "reason: stolen key", "ban", "list", "-o", "yaml")
+		expectOutput(t, d, "1h0m0s left, by loopback, for the reason stolen key", "ban", "add", "--client", "plc-7")
+		expectOutput(t, d, "is banned", "ban", "add", "--address", "192.0.2.0/24")
+		expectOutput(t, d, "this replaces a ban with no end", "ban", "add", "--address", "192.0.2.7/24", "--for", "1h")
 		expectOutput(t, d, "no longer banned: plc-7", "ban", "remove", "--client", "plc-7")
 		eventually(t, "the client may connect", func() bool {
 			return d.Dial(packet.V5).TryConnect(mqtttest.ID("plc-7")).Code == packet.CodeSuccess

@@ -382,6 +382,7 @@ func TestCommandsInATenant(t *testing.T) {
 			{"retained delete # --tenant acme", "5 deleted"},
 			{"retained show acme/$oprt", "oprt"},
 			{"ban add --client plc --tenant acme", ""},
+			{"ban add --client plc --tenant acme", "this replaces a ban"},
 			{"ban list", "$tenant/acme/plc"},
 			{"ban remove --client plc --tenant acme", ""},
 			{"queue show app --tenant beta", "ovens/beta"},

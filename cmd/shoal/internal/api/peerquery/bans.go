@@ -89,6 +89,7 @@ func (n *Node) operatorBans(query *bansQuery) (list []types.Ban) {
 	}
 	for _, x := range all.Bans {
 		b := types.Ban{Limit: types.ByOperator, Address: x.Network, Client: x.Client, User: x.User, Reason: x.Reason, By: x.By}
+		b.Since = time.UnixMilli(int64(x.SinceMs)).UTC()
 		if x.UntilMs != 0 {
 			left, over := n.Cluster.BanLeft(x)
 			if over {
@@ -107,6 +108,9 @@ func (n *Node) operatorBans(query *bansQuery) (list []types.Ban) {
 // enough bans to fill the page, so the first bans of the whole cluster are among the answers.
 func (n *Node) bans(ctx context.Context, query Params) (page report.Page[types.Ban], err error) {
 	ask := bansQuery{Address: query.Address, Client: query.Client, User: query.User, Limit: query.Limit + 1}
+	if p, err := types.ParseNetwork(ask.Address); err == nil { // as a new ban would store it
+		ask.Address = types.NetworkText(p)
+	}
 	if query.Cursor != "" && json.Unmarshal([]byte(query.Cursor), &ask.After) != nil {
 		return page, report.ErrCursor
 	}

@@ -25,6 +25,8 @@ type Ban struct {
 	Reason string `json:"reason,omitempty"`
 	// By is the name of the operator's token.
 	By string `json:"by,omitempty"`
+	// Since is when an operator has set the ban. It tells the ban from one that replaces it.
+	Since time.Time `json:"since,omitzero"`
 	// EndsSeconds is the time until the ban ends. It is missing if the ban does not end by itself.
 	//
 	// Otherwise it is at least 1.

@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
@@ -82,13 +84,48 @@ func banFlags(cmd *cobra.Command, b *types.NewBan) {
 			return cli.Usage(fmt.Errorf("--for %v: want a time from 1s to 100 years, or no --for for a ban that does not end by itself", lasts))
 		}
 		b.Seconds = uint64(lasts.Seconds())
+		replaced := a.operatorBan(cmd.Context(), b)
 		var done types.Ban
 		if err := a.call(cmd.Context(), "ban", http.MethodPost, "/api/v1/bans", b, &done); err != nil {
 			return err
 		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s is banned on all nodes %s\n", banTargetText(&done), banDurationText(&done))
+		text := fmt.Sprintf("%s is banned on all nodes %s", banTargetText(&done), banDurationText(&done))
+		if replaced != nil {
+			text += "\n" + replacedBanText(replaced)
+		}
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
 		return err
 	}
+}
+
+// operatorBan returns the ban that b would replace. It returns nil if it cannot tell, because that must not prevent a ban.
+func (a *apiClient) operatorBan(ctx context.Context, b *types.NewBan) *types.Ban {
+	q := url.Values{}
+	setParam(q, "client", b.Client)
+	setParam(q, "user", b.User)
+	setParam(q, "address", b.Address)
+	var page report.Page[types.Ban]
+	if a.call(ctx, "list bans", http.MethodGet, "/api/v1/bans?"+q.Encode(), nil, &page) != nil {
+		return nil
+	}
+	if i := slices.IndexFunc(page.Items, func(x types.Ban) bool { return x.Limit == types.ByOperator }); i >= 0 {
+		return &page.Items[i]
+	}
+	return nil
+}
+
+func replacedBanText(b *types.Ban) string {
+	text := "this replaces a ban with no end"
+	if b.EndsSeconds != 0 {
+		text = "this replaces a ban with " + secondsText(b.EndsSeconds) + " left"
+	}
+	if b.By != "" {
+		text += ", by " + quoteName(b.By)
+	}
+	if b.Reason != "" {
+		text += ", for the reason " + quoteName(b.Reason)
+	}
+	return text
 }
 
 func banRemoveCommand() *cobra.Command {

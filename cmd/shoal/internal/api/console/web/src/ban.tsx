@@ -1,12 +1,26 @@
 import type { VNode } from "preact";
 import { post } from "./api.js";
 import { Choice, FormDialog, Input, Question, type Values } from "./form.tsx";
+import { seconds } from "./format.js";
+import type { Ban as Stored } from "./model.ts";
+import { operatorBan, sameBan } from "./same.ts";
 import { exact } from "./text.tsx";
+
+const banText = (b: Stored): string => (
+  `${b.ends_seconds ? `for another ${seconds(b.ends_seconds)}` : "with no end"}${b.by ? `, by ${b.by}` : ""}${b.reason ? `, for the reason "${b.reason}"` : ""}`
+);
 
 async function ban(v: Values): Promise<undefined> {
   const kind = v.text("kind");
   const typed = v.text("who");
-  const send = async (who: string): Promise<undefined> => void await post("bans", { [kind]: who, seconds: Number(v.text("seconds")), reason: v.text("reason") });
+  const send = async (who: string): Promise<undefined> => {
+    const banned = { [kind]: who };
+    const write = async (): Promise<undefined> => void await post("bans", { ...banned, seconds: Number(v.text("seconds")), reason: v.text("reason") });
+    const present = who ? await operatorBan(banned) : undefined;
+    if (!present) return write();
+    throw new Question(`${exact(who)} is banned already, ${banText(present)}. A new ban replaces its end and its reason`,
+      [["Replace that ban", () => sameBan(banned, present).then(write)]]);
+  };
   if (kind === "address" || typed === typed.trim()) return send(typed.trim());
   throw new Question(`${exact(typed)} begins or ends with a space, so a ban of it does not apply to the name without`,
     [typed.trim(), typed].filter(Boolean).map((who) => [`Ban ${exact(who)}`, () => send(who)]));

@@ -4,12 +4,21 @@ import { Ban } from "./ban.tsx";
 import { seconds, visible } from "./format.js";
 import { Confirm, More, Page, Scroll } from "./parts.jsx";
 import { may } from "./role.ts";
+import { sameBan } from "./same.ts";
 import { Count, Th, useTable } from "./table.tsx";
 import { exact } from "./text.tsx";
 
 const columns = { banned: (b) => b.client ?? b.address ?? b.user, node: (b) => b.node, ends: (b) => b.ends_seconds };
 
 const reasons = { address_rate: "connected too often", failed_logins: "too many failed logins", flapping: "connected and disconnected too often" };
+
+// end ends all bans of what a row names, so it takes the rows that the user has seen.
+async function end({ ban, seen }) {
+  const kind = ["client", "address", "user"].find((k) => ban[k]);
+  const who = { [kind]: ban[kind] };
+  await sameBan(who, seen.find((b) => b.limit === "operator" && b[kind] === ban[kind]));
+  return remove("bans", who);
+}
 
 // Bans lists whom operators have banned, and whom the nodes have banned by themselves.
 export function Bans() {
@@ -30,7 +39,7 @@ export function Bans() {
               <td>{reason(b)}</td>
               <td class="optional">{b.node ?? "all"}</td>
               <td class="number">{b.ends_seconds ? seconds(b.ends_seconds) : "never"}</td>
-              <td class="number">{may("operate") && <button class="quiet" onClick={() => setAsked(b)} aria-label={`End the ban of ${what(b)}`}>End…</button>}</td>
+              <td class="number">{may("operate") && <button class="quiet" onClick={() => setAsked({ ban: b, seen: list.items })} aria-label={`End the ban of ${what(b)}`}>End…</button>}</td>
             </tr>
           ))}</tbody>
         </table>
@@ -38,8 +47,8 @@ export function Bans() {
       <More list={list} none="Nobody is banned." />
       {banning && <Ban close={() => (setBanning(false), list.reload())} />}
       {asked && (
-        <Confirm title="End this ban?" action="End the ban" close={() => (setAsked(), list.reload())} run={() => remove("bans", asked.client ? { client: asked.client } : asked.address ? { address: asked.address } : { user: asked.user })}>
-          <p><span class="id">{what(asked)}</span> may connect to all nodes again.</p>
+        <Confirm title="End this ban?" action="End the ban" close={() => (setAsked(), list.reload())} run={() => end(asked)}>
+          <p><span class="id">{what(asked.ban)}</span> may connect to all nodes again.</p>
         </Confirm>
       )}
     </Page>

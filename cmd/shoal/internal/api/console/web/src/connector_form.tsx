@@ -9,6 +9,7 @@ import { href } from "./hooks.js";
 import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
 import { FromFile, type Origin } from "./origin.tsx";
 import { Field, Notice } from "./parts.jsx";
+import { sameConnector } from "./same.ts";
 
 const fileKeys = ["url-file", "password-file", "secret-file", "headers-file", "ca", "cert", "key"];
 
@@ -153,7 +154,11 @@ export function EditConnector({ name, origin, topics = [], close }: { name: stri
 }
 
 export function RemoveConnector({ name, origin, clashes, close }: { name: string; origin: Origin; clashes: boolean; close: () => void }): VNode {
+  // A connector whose definition cannot be read must still be removable.
+  const [definition] = useState(() => get("connector/definition", { name }).catch(() => undefined));
   const remove = async (v: Values): Promise<undefined> => {
+    const seen = await definition;
+    if (seen) await sameConnector(seen);
     await post("connector/remove", { name, force: v.text("force") !== "" });
     location.hash = href("connectors");
   };

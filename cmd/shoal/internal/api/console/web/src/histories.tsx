@@ -15,6 +15,7 @@ import { Confirm, Field, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { useHistories } from "./past.ts";
 import { amountText, parseAmount, timeUnits, typedTimeUnits } from "./range.ts";
 import { may } from "./role.ts";
+import { sameHistory } from "./same.ts";
 import { parseSize, sizeText } from "./size.ts";
 import { type Columns, Th, useSort } from "./table.tsx";
 import { date } from "./text.tsx";
@@ -135,7 +136,7 @@ export function HistoryPage({ route: { item: name = "" }, health }: { route: Rou
       )}
       {asked?.action === "keys" && <KeysDialog history={name} filter="" close={close} />}
       {asked?.action === "remove" && (
-        <Confirm title={`Remove ${name}?`} action="Remove" danger close={close} run={async () => void await post("history/remove", { name, force: true })}>
+        <Confirm title={`Remove ${name}?`} action="Remove" danger close={close} run={() => removeHistory(asked.of)}>
           <FromFile of={asked.of} />
           <p>This deletes all its messages on all nodes: {count(asked.of.messages)} so far. Clients and connectors that read it get nothing more.</p>
         </Confirm>
@@ -184,9 +185,14 @@ const requestOf = (f: Partial<Fields>): object => ({
 
 function changeHistory(seen: History, v: Values): Promise<ComponentChildren> {
   const { name } = seen;
-  return saveEdits({ read: () => get("history", { name }), fieldsOf }, seen, v, async (edited, revision) => {
+  return saveEdits({ read: () => sameHistory(seen), fieldsOf }, seen, v, async (edited, revision) => {
     return void await post("history/change", { name, revision, ...requestOf(edited), force: v.text("force") !== "" });
   });
+}
+
+async function removeHistory(seen: History): Promise<void> {
+  await sameHistory(seen);
+  await post("history/remove", { name: seen.name, force: true });
 }
 
 export function AddHistory({ topics, close }: { topics: string[]; close: () => void }): VNode {

@@ -13,6 +13,7 @@ import { FromFile } from "./origin.tsx";
 import { Notice } from "./parts.jsx";
 import { matches } from "./past.ts";
 import { moment } from "./plot.tsx";
+import { sameHistory } from "./same.ts";
 
 type Keys = Omit<HistoryTopicKeys, "filter">;
 
@@ -43,7 +44,7 @@ function saveKeys(seen: History, filter: string, picked: Keys): Promise<Componen
   const { name } = seen;
   const keys = { ...savedKeys(seen, filter), ...picked };
   return saveEdits(
-    { read: () => get("history", { name }), fieldsOf: (h) => fieldsOf(savedKeys(h, filter)), together: ["time", "time_format", "time_zone"] }, seen, fieldsOf(keys),
+    { read: () => sameHistory(seen), fieldsOf: (h) => fieldsOf(savedKeys(h, filter)), together: ["time", "time_format", "time_zone"] }, seen, fieldsOf(keys),
     async (edited, revision) => {
       if (Object.keys(edited).length === 0) throw new Error("There is nothing to save: these topics have this device and time already");
       return void await post("history/change", { name, for: filter, revision, ...Object.fromEntries(Object.entries(keys).filter(([key]) => key in edited)) });

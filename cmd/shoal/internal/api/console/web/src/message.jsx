@@ -6,6 +6,7 @@ import { Confirm, Notice, Page, Stale } from "./parts.jsx";
 import { PropertyFacts, RetainedPayload } from "./payload.tsx";
 import { ChangeRetained } from "./publish.tsx";
 import { may, unnamedPublisher } from "./role.ts";
+import { sameRetained } from "./same.ts";
 
 // Message shows the retained message of one topic.
 export function Message({ route }) {
@@ -34,12 +35,17 @@ export function Message({ route }) {
         </dl>
       </>}
       {asked === "change" && <ChangeRetained message={m} close={close} />}
-      {asked === "delete" && (
-        <Confirm title="Delete this retained message?" action="Delete" danger close={close} run={() => remove("retained", { filter: topic })}>
-          <p>New subscribers will not get it. Present subscribers get an empty message, as from any client that deletes one.</p>
-        </Confirm>
-      )}
+      {asked === "delete" && <Delete message={m} close={close} />}
     </Page>
+  );
+}
+
+function Delete({ message, close }) {
+  const [seen] = useState(message); // the page behind the dialog moves on
+  return (
+    <Confirm title="Delete this retained message?" action="Delete" danger close={close} run={() => sameRetained(seen).then(() => remove("retained", { filter: seen.topic }))}>
+      <p>New subscribers will not get it. Present subscribers get an empty message, as from any client that deletes one.</p>
+    </Confirm>
   );
 }
 

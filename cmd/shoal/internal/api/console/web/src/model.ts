@@ -819,6 +819,7 @@ export interface History {
   time_format?: string;
   time_zone?: string;
   for_topics?: HistoryTopicKeys[];
+  id?: string;
   revision?: string;
   declared?: boolean;
   managed_by?: string;
@@ -1186,6 +1187,7 @@ export interface Ban {
   user?: string;
   reason?: string;
   by?: string;
+  since?: string;
   ends_seconds?: number;
 }
 export interface UserPage {

@@ -11,6 +11,7 @@ import type { Tenant, TenantContents, TenantLimits, TenantUsage } from "./model.
 import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
+import { sameTenant } from "./same.ts";
 import { parseSize, sizeText } from "./size.ts";
 import { type Columns, Count, Th, useTable } from "./table.tsx";
 import { date } from "./text.tsx";
@@ -189,7 +190,7 @@ function Messages({ usage: u }: { usage: TenantUsage }): VNode {
 function Dialog({ question, tenant, close }: { question: Question; tenant: Tenant; close: () => void }): VNode {
   const change = async (fields: object): Promise<undefined> => void await post("tenant/change", { name: tenant.name, ...fields });
   const edit = (v: Values): Promise<ComponentChildren> => (
-    saveEdits({ read: () => get("tenant", { name: tenant.name }), fieldsOf }, tenant, v, (edited, revision) => change({ revision, ...requestOf(edited) }))
+    saveEdits({ read: () => sameTenant(tenant), fieldsOf }, tenant, v, (edited, revision) => change({ revision, ...requestOf(edited) }))
   );
   const toggle = tenant.disabled ? "Enable" : "Disable";
   switch (question) {
@@ -197,7 +198,7 @@ function Dialog({ question, tenant, close }: { question: Question; tenant: Tenan
       return <FormDialog title="Edit this tenant" action="Save" submit={edit} close={close}><FromFile of={tenant} /><TenantFields tenant={tenant} /></FormDialog>;
     case "switch":
       return (
-        <Confirm title={`${toggle} this tenant?`} action={toggle} close={close} run={() => change({ disabled: !tenant.disabled })}>
+        <Confirm title={`${toggle} this tenant?`} action={toggle} close={close} run={() => sameTenant(tenant).then(({ revision }) => change({ revision, disabled: !tenant.disabled }))}>
           <p>{tenant.disabled ? "Its clients and users can log in again." : "All nodes disconnect its clients, and refuse them and its users. Its sessions and retained messages stay."}</p>
         </Confirm>
       );
@@ -219,6 +220,7 @@ function Removal({ tenant, close }: { tenant: Tenant; close: () => void }): VNod
   const { data, error } = usePoll(() => post("tenant/remove", { name, dry_run: true }), previewInterval, [name]);
   const remove = async (v: Values): Promise<undefined> => {
     if (v.text("name").trim() !== name) throw new Error("That is not the name of this tenant");
+    await sameTenant(tenant);
     for (let done = false, next: string | undefined; !done;) ({ done, next } = await post("tenant/remove", { name, force: true, cursor: next ?? "" }));
   };
   return (

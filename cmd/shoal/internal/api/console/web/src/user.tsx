@@ -11,6 +11,7 @@ import { FromFile } from "./origin.tsx";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { RuleTable } from "./rules.tsx";
+import { sameSecret, sameUser } from "./same.ts";
 import { Ago, date, notes } from "./text.tsx";
 import { changeUser, editUser, UserFields, UserNotes } from "./user_form.tsx";
 import { Credentials, Groups, Password, State } from "./users.tsx";
@@ -58,10 +59,12 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
 
 function Dialog({ question, user, close }: { question: Question; user: Account; close: () => void }): VNode {
   const { name } = user;
-  const newSecret = async (v: Values): Promise<VNode> => (
-    <Credentials result={await post("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />
-  );
+  const newSecret = async (v: Values): Promise<VNode> => {
+    await sameUser(user);
+    return <Credentials result={await post("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />;
+  };
   const removeUser = async (v: Values): Promise<VNode | undefined> => {
+    await sameUser(user);
     const note = await remove("users", { name, delete_sessions: v.optional("sessions") });
     return note ? <><p>The user is removed.</p><UserNotes name={name} note={note} /></> : undefined;
   };
@@ -79,7 +82,7 @@ function Dialog({ question, user, close }: { question: Question; user: Account; 
       );
     case "switch":
       return (
-        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => changeUser({ name, disabled: !user.disabled })}>
+        <Confirm title={`${toggle} this user?`} action={toggle} close={close} run={() => sameUser(user).then(({ revision }) => changeUser({ name, revision, disabled: !user.disabled }))}>
           {/* An apply never lifts an operator's lock. */}
           {user.disabled && <FromFile of={user} />}
           <p>{user.disabled ? "It can log in again with its secrets." : "All nodes disconnect its clients and refuse it. Its secrets, rules and sessions stay."}</p>
@@ -141,7 +144,7 @@ function Limits({ limits }: { limits: UserLimit[] }): VNode {
 }
 
 function Secrets({ user, changed }: { user: Account; changed: () => void }): VNode {
-  const [id, setID] = useState<number>();
+  const [asked, setAsked] = useState<{ id: number; of: Account }>();
   return (
     <section>
       <h2>Secrets</h2>
@@ -151,14 +154,14 @@ function Secrets({ user, changed }: { user: Account; changed: () => void }): VNo
           <tbody>{user.secrets.map((s) => (
             <tr key={s.id}>
               <th scope="row">{s.kind}</th><td>{date(s.created)}</td>
-              <td class="number">{may("admin") && <button class="quiet" aria-label={`Remove secret ${s.id}`} onClick={() => setID(s.id)}>Remove…</button>}</td>
+              <td class="number">{may("admin") && <button class="quiet" aria-label={`Remove secret ${s.id}`} onClick={() => setAsked({ id: s.id, of: user })}>Remove…</button>}</td>
             </tr>
           ))}</tbody>
         </table>
       </Scroll>}
-      {id !== undefined && (
-        <Confirm title="Remove this secret?" action="Remove" danger close={() => { setID(undefined); changed(); }}
-          run={() => change("user/secret/remove", { name: user.name, id })}>
+      {asked && (
+        <Confirm title="Remove this secret?" action="Remove" danger close={() => { setAsked(undefined); changed(); }}
+          run={() => sameSecret(asked.of, asked.id).then(() => change("user/secret/remove", { name: user.name, id: asked.id }))}>
           <p>Clients that logged in with it are disconnected.{user.secrets.length === 1 && " The user has no other secret."}</p>
         </Confirm>
       )}

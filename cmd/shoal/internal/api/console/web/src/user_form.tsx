@@ -9,6 +9,7 @@ import { usePoll } from "./hooks.js";
 import type { User, UserChange } from "./model.ts";
 import { Notice } from "./parts.jsx";
 import { roles } from "./role.ts";
+import { sameUser } from "./same.ts";
 import { notes } from "./text.tsx";
 
 // localTime returns a time as a field of the type datetime-local wants it.
@@ -54,7 +55,7 @@ export async function changeUser(change: UserChange): Promise<VNode | undefined>
 export function editUser(user: User, v: Values): Promise<ComponentChildren> {
   const { name } = user;
   // A role in a tenant is another right than one in the whole cluster.
-  const editable: Editable<User, Fields> = { read: () => get("user", { name }), fieldsOf, together: ["role", "tenant"] };
+  const editable: Editable<User, Fields> = { read: () => sameUser(user), fieldsOf, together: ["role", "tenant"] };
   return saveEdits(editable, user, v, (edited, revision) => changeUser({ name, revision, ...requestOf(edited) }));
 }
 
