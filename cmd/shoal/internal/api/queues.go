@@ -113,7 +113,14 @@ func cutQueue(r *request, b types.QueueCut) (types.QueueRemoval, error) {
 	if err != nil || age < 0 {
 		return types.QueueRemoval{}, &Refusal{http.StatusBadRequest, fmt.Sprintf("older_than %q: want a time, such as 24h, or 0s for all messages", b.OlderThan)}
 	}
-	return removeQueued(r, b.QueueSelection, &shoalpb.QueueRequest{Action: shoalpb.QueueRequest_ACTION_CUT, AgeMs: uint64(age.Milliseconds())}, "older_than", b.OlderThan)
+	ageMs := uint64(age.Milliseconds())
+	done, err := removeQueued(r, b.QueueSelection, &shoalpb.QueueRequest{Action: shoalpb.QueueRequest_ACTION_CUT, AgeMs: ageMs}, "older_than", b.OlderThan)
+	if err == nil && done.Messages == 0 && done.Left > 0 {
+		head, _ := askQueue(r, b.QueueSelection, &shoalpb.QueueRequest{Limit: 1, PayloadBytes: 1}) // the cut has succeeded, whatever this says
+		oldest := head.GetMessages()
+		done.InFlight = len(oldest) > 0 && oldest[0].InFlight && oldest[0].AgeMs >= ageMs
+	}
+	return done, err
 }
 
 func skipMissing(r *request, s types.QueueSelection) (types.QueueRemoval, error) {

@@ -39,7 +39,7 @@ var stateMetrics = []struct {
 		func(i *shoalpb.ConnectorInfo) float64 { return float64(oldestMs(i)) / 1000 }},
 	{newDesc("set_aside_messages", "Messages that the target has rejected, and that wait for an operator."), prometheus.GaugeValue,
 		func(i *shoalpb.ConnectorInfo) float64 { return float64(i.SetAside) }},
-	{newDesc("dropped_total", "Messages that were lost because the connector's queue was full."), prometheus.CounterValue,
+	{newDesc("dropped_total", "Messages that the connector's queue has lost, for example because it was full or cut."), prometheus.CounterValue,
 		func(i *shoalpb.ConnectorInfo) float64 { return float64(i.Session.Dropped) }},
 }
 

@@ -64,7 +64,7 @@ type Status struct {
 	OldestSeconds uint64 `json:"oldest_seconds"`
 	// FullInSeconds is the time until the queue reaches one of its limits. It is missing unless the queue grows.
 	FullInSeconds *uint64 `json:"full_in_seconds,omitempty"`
-	// Dropped: messages that were lost because the queue was full.
+	// Dropped: messages that its queue has lost, for example because it was full or cut.
 	Dropped uint64 `json:"dropped"`
 	// SetAside: messages that the target has rejected.
 	SetAside uint64 `json:"set_aside"`

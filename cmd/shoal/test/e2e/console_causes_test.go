@@ -16,7 +16,7 @@ import (
 )
 
 // TestConsoleNamesCauses: the console says what the cluster knows about a cut queue, takeovers, denied clients, a target that hangs,
-// a drained node that has clients, and a node that is killed. They share one cluster, and the waits overlap.
+// a drained node that has clients, and nodes that are killed. They share one cluster, and the waits overlap.
 //
 //test:long
 func TestConsoleNamesCauses(t *testing.T) {
@@ -130,6 +130,18 @@ func TestConsoleNamesCauses(t *testing.T) {
 	p.click("Ended connections")
 	p.shows("tbody", "its node went down")
 	p.shows("main .notice", "There is no answer from c")
+	p.visit("#/clients/mover")
+	p.shows(".connection", "its node went down")
+
+	connect(a, "away ").Disconnect()
+	p.click("Devices")
+	p.shows("tbody", "away␣")
+
+	c.nodes[1].kill()
+	p.click("Connectors")
+	p.shows("tbody", "unknown")
+	p.visit("#/clients/away")
+	p.shows("main", "Its session and queue are unknown")
 }
 
 var rawRPC = regexp.MustCompile(`rpc error|desc =|transport:|dial tcp|context deadline`)

@@ -43,6 +43,7 @@ func TestConsoleChangesWhatWasConfirmed(t *testing.T) {
 	b.changeRetained()
 	b.handleDeadLetters()
 	b.replaceBan()
+	b.cutInFlight()
 	b.spareReplacements()
 	b.editRules() // last, because the first rule locks the gateway out
 }
@@ -107,6 +108,24 @@ func (b formsBench) cutQueue() {
 	b.shows("dialog", "1 message deleted")
 	b.saved("Close")
 	b.shows(".tiles", "198")
+}
+
+func (b formsBench) cutInFlight() {
+	stuck := b.connect("stuck")
+	stuck.Subscribe("jobs", 1)
+	b.publish("jobs", 1)
+	mqtttest.Expect[*packet.Publish](stuck)
+	b.open("#/clients/stuck", "not acknowledged")
+	b.click("Cut queue…")
+	b.shows(".queue", "There is nothing to delete")
+	b.choose("Older than", "now")
+	b.click("Cut queue…")
+	b.shows(".queue", "are in flight")
+	if out := b.n.shoal("queue", "cut", "stuck", "--older-than=0s"); !strings.Contains(out, "are in flight") || !strings.Contains(out, "skip --oldest") {
+		b.t.Errorf("the command says: %s", out)
+	}
+	stuck.Disconnect()
+	b.n.shoal("session", "delete", "stuck")
 }
 
 func (b formsBench) limitSession() {

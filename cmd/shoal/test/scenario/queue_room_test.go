@@ -60,9 +60,9 @@ func TestLimitOfAnOfflineSessionIsRaised(t *testing.T) {
 		}
 		expectOutput(t, p, "1 changed", "session", "limit", "app", "--max-queued-messages=10", "--queue-overflow=drop-oldest")
 		expectOutput(t, p, "1000 of at most 10 messages", "session", "show", "app")
-		expectOutput(t, p, "(drop-oldest)", "session", "show", "app")
+		expectOutput(t, p, "when full   drop-oldest", "session", "show", "app")
 		expectOutput(t, p, "1 changed", "session", "limit", "app", "--queue-overflow=auto")
-		expectOutput(t, p, "(auto)", "session", "show", "app")
+		expectOutput(t, p, "when full   auto", "session", "show", "app")
 		expectOutput(t, p, "2 changed", "session", "limit", "--all", "--max-queued-messages=auto", "--queue-overflow=drop-new")
 		p = restart(t, p, "--max-queued-messages=1500")
 		sensor := connectReader(p, packet.V5)

@@ -136,6 +136,7 @@ func TestCutAQueue(t *testing.T) {
 			expectQueue(t, p, gone, b.sent)
 		}
 		expectOutput(t, b.node(), `204 messages lost for client "app": an operator has cut the queue`, "health")
+		expectOutput(t, b.node(), `204; "shoal cluster drops" has the reasons`, "session", "show", "app")
 		b.publish("t", 100)
 		expectReadings(t, b.node(), "app", gone, b.sent)
 	})

@@ -79,6 +79,8 @@ type QueueRemoval struct {
 	DryRun bool   `json:"dry_run"`
 	// Bound stands for the messages that a dry run has found.
 	Bound string `json:"bound,omitempty"`
+	// InFlight: a cut has found nothing, because the messages that are old enough are in flight.
+	InFlight bool `json:"in_flight,omitempty"`
 	// Topic is that of the oldest message, if that is what is skipped.
 	Topic string `json:"topic,omitempty"`
 }

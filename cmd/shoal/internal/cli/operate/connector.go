@@ -55,8 +55,14 @@ func writeConnectors(out io.Writer, page report.Page[connector.Status]) error {
 	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE\tMANAGED BY")
 	var notes []string
 	for _, s := range page.Items {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%d\t%d\t%s\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), s.Queued, oldestText(&s), timeUntilFullText(&s),
-			s.Dropped, s.SetAside, orDash(quoteName(s.ManagedBy)))
+		figure := func(n uint64) string {
+			if s.Node == "" { // only the leader of its shard knows
+				return "-"
+			}
+			return fmt.Sprint(n)
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, orDash(s.Kind), s.State, orDash(s.Node), figure(s.Queued), oldestText(&s), timeUntilFullText(&s),
+			figure(s.Dropped), figure(s.SetAside), orDash(quoteName(s.ManagedBy)))
 		for _, note := range []string{s.Reason, skipAdvice(&s), s.Alarm, differenceText(&s)} {
 			if note != "" {
 				notes = append(notes, s.Name+": "+oneLine(note))
@@ -146,7 +152,7 @@ func writeConnector(out io.Writer, s *connector.Status) error {
 		row("queue", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, s.History != ""))
 		row("oldest", oldestText(s))
 		row("full in", timeUntilFullText(s))
-		row("dropped", droppedText(s.Dropped, true)) // it may have read one earlier
+		row("dropped", droppedText(s.Dropped))
 		row("set aside", setAsideText(s.SetAside, s.SetAsideDropped))
 	}
 	if s.LastError != "" {

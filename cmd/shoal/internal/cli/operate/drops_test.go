@@ -59,6 +59,24 @@ func TestSilentNodesAreNamed(t *testing.T) {
 	}
 }
 
+// TestEachReasonOfTheBrokerHasWords: a reason without words is shown as its label.
+func TestEachReasonOfTheBrokerHasWords(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("../../../../../broker/internal/delivery/reason.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reasons := regexp.MustCompile(`"(\w+)"`).FindAllSubmatch(regexp.MustCompile(`var ReasonNames = .*`).Find(text), -1)
+	if len(reasons) == 0 {
+		t.Fatal("found no reasons")
+	}
+	for _, m := range reasons {
+		if reason := string(m[1]); reason != "passed_on" && dropReasonTexts["client"][reason] == "" {
+			t.Errorf("%s has no words", reason)
+		}
+	}
+}
+
 // TestReasonsAsInTheConsole: the console and this package explain each reason with the same
 // words.
 func TestReasonsAsInTheConsole(t *testing.T) {

@@ -176,13 +176,18 @@ func withQueueRemoval(cmd *cobra.Command, request func(types.QueueSelection) que
 			what = fmt.Sprintf("1 message of %s, queued at %s", quoteName(r.Topic), r.From.Format(time.RFC3339))
 		}
 		text := "deleted " + what
-		if r.Messages == 0 {
+		if r.InFlight {
+			text = "nothing to delete: the messages of that age are in flight, and a cut leaves those"
+		} else if r.Messages == 0 {
 			text = "nothing to delete: " + q.none
 		} else if r.DryRun {
 			text = "would delete " + what
 		}
 		err := output.Write(cmd.OutOrStdout(), r, func(w io.Writer) error {
 			_, err := fmt.Fprintf(w, "%s; %d left\n", text, r.Left)
+			if err == nil && r.InFlight {
+				_, err = fmt.Fprintln(w, inFlightAdvice(whose))
+			}
 			return err
 		})
 		if err == nil && r.DryRun && r.Messages > 0 { // a script must not take this for success
@@ -191,6 +196,13 @@ func withQueueRemoval(cmd *cobra.Command, request func(types.QueueSelection) que
 		return err
 	}
 	return cmd
+}
+
+func inFlightAdvice(s *types.QueueSelection) string {
+	if s.Connector != "" {
+		return `They go when the target takes them. "shoal connector show" says why it does not, and "shoal connector skip" sets aside one that it rejects.`
+	}
+	return `They go when the client acknowledges them. "shoal queue skip --oldest" gives up one of them.`
 }
 
 // messagesText is exact, unlike countText.

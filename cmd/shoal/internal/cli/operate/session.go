@@ -33,11 +33,12 @@ func sessionShowCommand() *cobra.Command {
 	return cmd
 }
 
-func droppedText(count uint64, readsHistory bool) string {
-	if readsHistory {
-		return fmt.Sprintf("%d, because a history had removed them or the queue was full", count)
+// droppedText names no cause, because a session has one count for a full queue, a cut, a refusal and more.
+func droppedText(count uint64) string {
+	if count == 0 {
+		return "0"
 	}
-	return fmt.Sprintf("%d, because the queue was full", count)
+	return fmt.Sprintf(`%d; "shoal cluster drops" has the reasons`, count)
 }
 
 func writeSession(out io.Writer, s *report.SessionDetails) error {
@@ -49,7 +50,8 @@ func writeSession(out io.Writer, s *report.SessionDetails) error {
 		readsHistory := slices.ContainsFunc(s.Filters, func(f report.Subscription) bool { return f.History != "" })
 		fmt.Fprintf(w, "queue\t%s\n", queueSizeText(s.Queued, s.MaxQueued, s.QueuedBytes, s.MaxQueuedBytes, readsHistory))
 		fmt.Fprintf(w, "in flight\t%d; the client takes %d at a time\n", s.InFlight, s.ReceiveMaximum)
-		fmt.Fprintf(w, "dropped\t%s (%s)\n", droppedText(s.Dropped, readsHistory), s.QueueOverflow)
+		fmt.Fprintf(w, "when full\t%s\n", s.QueueOverflow)
+		fmt.Fprintf(w, "dropped\t%s\n", droppedText(s.Dropped))
 		if s.OldestSeconds != nil {
 			fmt.Fprintf(w, "oldest\t%s\n", secondsText(*s.OldestSeconds))
 		}

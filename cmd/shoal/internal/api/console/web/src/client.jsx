@@ -48,6 +48,7 @@ export function Client({ route, health }) {
         <LatestConnection device={device} present={session?.connection} />
       </div>
       {gone && <><h2>Session</h2><p class="muted" role="status">This client has no session{s && " any more"}.</p></>}
+      {!session && !gone && (device || error) && <p class="muted" role="status">Its session and queue are unknown, because the cluster has not answered{!error && " yet"}.</p>}
       {session && <Session session={session} at={at} />}
       {session?.durable && !ownTenant() && <Replay key={"replay " + client} client={client} />}
       {session?.durable && may("read") && <Queue key={client} of={{ client }} />}

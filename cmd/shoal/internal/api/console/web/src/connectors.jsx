@@ -20,6 +20,8 @@ const tones = { running: "good", paused: "", waiting: "warn", orphaned: "warn", 
 
 const State = ({ of }) => <Badge tone={tones[of.state]}>{of.state}</Badge>;
 
+// Only the leader of its shard knows a connector's figures.
+const figure = (c, n) => (c.node ? count(n) : "unknown");
 const oldest = (c) => (c.queued ? seconds(c.oldest_seconds) : "–");
 const fullIn = (c) => (c.full_in_seconds === undefined ? "–" : seconds(c.full_in_seconds));
 
@@ -30,7 +32,7 @@ const Problems = ({ of: c }) => (
     <Blocked of={c} />
     {c.notices?.map((n) => <Notice key={n.text} tone={n.level === "note" ? "" : "warn"}>{c.name}: {visible(n.text)}.</Notice>)}
     {c.alarm && <Notice tone="bad">{c.name}: {c.alarm}. Resuming the connector ends this alarm.</Notice>}
-    {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")}, because its queue was full.</Notice>}
+    {c.dropped > 0 && <Notice tone="bad">{c.name} has lost {plural(c.dropped, "message")} from its queue. <a href={href("traffic")}>Traffic</a> has the reasons.</Notice>}
     {c.clashes_on && <Notice>{c.name} is defined in the cluster and in the files of {list(c.clashes_on)}, which use their files. Take it out of the files, or remove the cluster's definition.</Notice>}
     {c.differs_on && <Notice>The definition of {c.name} on {list(c.differs_on)} differs from the one in force.</Notice>}
     {c.missing_on && <Notice>The definition of {c.name} is missing on {list(c.missing_on)}.</Notice>}
@@ -64,10 +66,10 @@ export function Connectors() {
               <td class="optional">{c.kind}</td>
               <td><State of={c} />{c.rewinding && <Badge>rewinding</Badge>}</td>
               <td class="optional">{c.node}</td>
-              <td class="number">{count(c.queued)}{c.history_unread > 0 && <div class="muted description">{count(c.history_unread)} unread</div>}</td>
+              <td class="number">{figure(c, c.queued)}{c.history_unread > 0 && <div class="muted description">{count(c.history_unread)} unread</div>}</td>
               <td class="number optional">{oldest(c)}</td>
               <td class="number optional">{fullIn(c)}</td>
-              <td class="number">{count(c.set_aside)}</td>
+              <td class="number">{figure(c, c.set_aside)}</td>
             </tr>
           ))}</tbody>
         </table>
@@ -100,11 +102,11 @@ export function Connector({ route: { item: name } }) {
           <Problems of={c} />
           <dl class="tiles">
             <Tile label="State" value={c.state} tone={tones[c.state]} note={c.node && `on node ${c.node}`} />
-            <Tile label="Queued" value={count(c.queued)} note={ofLimit(c.max_queued, count, "; ") + bytesOfLimit(c.queued_bytes, c.max_queued_bytes)} />
+            <Tile label="Queued" value={figure(c, c.queued)} note={c.node && ofLimit(c.max_queued, count, "; ") + bytesOfLimit(c.queued_bytes, c.max_queued_bytes)} />
             {c.history && <Tile label="Unread in the history" value={count(c.history_unread ?? 0)} note="of any topic" />}
             <Tile label="Oldest" value={oldest(c)} />
             <Tile label="Full in" value={fullIn(c)} />
-            <Tile label="Dead letters" value={count(c.set_aside)} />
+            <Tile label="Dead letters" value={figure(c, c.set_aside)} />
           </dl>
           {c.history && <Notice tone="plain">It reads its messages from history <a href={href("histories", c.history)}>{c.history}</a>.{c.rewinding && " It is rewinding: it writes a range again."}</Notice>}
           {c.last_error && !c.reason && <p class="muted">The last error was at {clock(c.last_error_at)}: {visible(c.last_error)}.</p>}

@@ -4,10 +4,10 @@ import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { count, seconds } from "./format.js";
 import { href, type Poll, usePoll } from "./hooks.js";
-import type { Connection, Device, DevicePage } from "./model.ts";
+import type { Connection, Device, DevicePage, Ended } from "./model.ts";
 import { Badge, Notice } from "./parts.jsx";
 import { ownTenant } from "./role.ts";
-import { Ago } from "./text.tsx";
+import { Ago, exact } from "./text.tsx";
 
 // useDevices reads on until it has enough devices, because a page may be empty before the end.
 export const useDevices = (query: { client?: string; user?: string }, enough: number, every: number): Poll<DevicePage> => usePoll(async (signal) => {
@@ -21,8 +21,8 @@ export const useDevices = (query: { client?: string; user?: string }, enough: nu
 
 // A user that has never connected may have no Client Identifier.
 export const DeviceLink = ({ device: { client, user = "" } }: { device: Device }): VNode => (
-  !client && ownTenant() ? <span class="id">{shown(user, 256)}</span>
-    : <a class="id" href={client ? href("devices", client) : href("users", user)}>{shown(client || user, 256)}</a>
+  !client && ownTenant() ? <span class="id">{exact(user, 256)}</span>
+    : <a class="id" href={client ? href("devices", client) : href("users", user)}>{exact(client || user, 256)}</a>
 );
 
 export const DeviceState = ({ device: d, silent }: { device: Device; silent?: boolean }): VNode => (
@@ -66,20 +66,31 @@ export const Activity = ({ device: d }: { device: Device }): VNode => (
 
 const protocols: Record<number, string> = { 3: "MQTT 3.1", 4: "MQTT 3.1.1", 5: "MQTT 5" };
 
+// useLostConnection finds a connection that has ended with its node since the device's record was written. No record can tell of that.
+function useLostConnection(d?: Device): Ended | undefined {
+  const client = d?.state === "offline" && !ownTenant() ? d.client : ""; // the list is closed to tenants
+  const { data } = usePoll(async (signal) => (client ? (await get("ended", { client }, signal)).items : []), 5000, [client]);
+  const seen = Date.parse(d?.last_seen?.time ?? "");
+  return data?.findLast((e) => e.why === "its node went down" && Date.parse(e.time) >= seen);
+}
+
 // LatestConnection shows the present connection, or else the last one.
 export function LatestConnection({ device, present }: { device?: Device; present?: Connection }): VNode | null {
+  const lost = useLostConnection(device);
   if (present?.unknown) return <section><h2>Connection</h2><Notice>Details are unavailable: {present.unknown}</Notice></section>;
   // A node of an older version has connections of which no record tells.
   const d = device?.connected_at && (!present || device.state === "connected") ? device : undefined;
   const c = present ?? d;
   if (!c) return null;
   const ended = !present && d?.state !== "connected";
+  const why = d?.end_reason ?? (lost?.node === d?.node ? lost?.why : undefined);
   return (
     <section class="connection">
       <h2>{ended ? "Last connection" : "Connection"}</h2>
       <dl class="facts">
         {d && <><dt>Connected</dt><dd><Ago moment={d.connected_at} dated /></dd></>}
-        {ended && d?.end_reason && <><dt>Why it ended</dt><dd>{shown(d.end_reason)}</dd></>}
+        {ended && why && <><dt>Why it ended</dt><dd>{shown(why)}</dd></>}
+        {ended && lost && why !== lost.why && <><dt>A later connection</dt><dd>ended at node {lost.node}: {lost.why}</dd></>}
         <dt>User</dt><dd>{c.user ? <span class="id">{shown(c.user, 256)}</span> : "anonymous"}</dd>
         <dt>Address</dt><dd class="id">{c.address}</dd>
         <dt>Listener</dt><dd>{c.listener}{ended && `, at node ${d?.node}`}</dd>

@@ -4,6 +4,7 @@ import { href, usePoll } from "./hooks.js";
 import { silentNodes, useCluster } from "./members.tsx";
 import { Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { Th, useSort } from "./table.tsx";
+import { exact } from "./text.tsx";
 
 const columns = { last: (e) => Date.parse(e.time), client: (e) => e.client, user: (e) => e.user, why: (e) => e.why, node: (e) => e.node, times: (e) => e.times };
 
@@ -22,7 +23,7 @@ export function Ended() {
           <thead><tr><Th table={table} by="client">Client</Th><Th table={table} by="user" class="optional">User</Th><Th table={table} by="why">Reason</Th><Th table={table} by="node" class="optional">Node</Th><Th table={table} by="times" class="number optional">Times</Th><Th table={table} by="last" class="number">Last</Th></tr></thead>
           <tbody>{table.items.map((e) => (
             <tr key={[e.time, e.node, e.client, e.address].join("\n")}>
-              <th scope="row" class="id">{e.client ? <a href={href("clients", e.client)}>{visible(e.client)}</a> : "unknown"}{e.address && <small> at {e.address}</small>}</th>
+              <th scope="row" class="id">{e.client ? <a href={href("clients", e.client)}>{exact(e.client)}</a> : "unknown"}{e.address && <small> at {e.address}</small>}</th>
               <td class="optional id">{e.user && visible(e.user)}</td>
               <td>{visible(e.why)}</td>
               <td class="optional">{e.node}</td>

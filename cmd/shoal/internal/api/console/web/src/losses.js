@@ -14,6 +14,7 @@ const reasons = {
     no_member: "The shared subscription had no clients left",
     memory: "The node was short of memory, and the client read slowly",
     not_authorized: "The access rules forbid the message to the client",
+    cut: "An operator has erased the message",
     user_unconfirmed: "The client's user had lost its access, or the node could not confirm it (QoS 0)",
   },
   shard: {
@@ -27,7 +28,7 @@ const reasons = {
     history_overtaken: "A history had removed the message before the client read it",
     cut: "An operator has cut the queue, or erased them",
     missing: "No replica could read the message, and an operator has skipped it",
-    session_ended: "The session ended before the client took the message",
+    session_ended: "The session ended before the client took the message, or an operator has discarded a dead letter",
     no_member: "The shared subscription had no client that could take it",
     subscriber_node_dead: "The subscriber's node had stopped",
     refused_by_target: "The subscriber's node or shard did not accept it",

@@ -1497,6 +1497,7 @@ export interface QueueRemoval {
   left: number;
   dry_run: boolean;
   bound?: string;
+  in_flight?: boolean;
   topic?: string;
 }
 export interface RetainedPreviews {

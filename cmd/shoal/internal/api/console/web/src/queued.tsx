@@ -30,6 +30,10 @@ const ages: [string, string][] = [["168h", "7 days"], ["48h", "2 days"], ["24h",
 const rangeText = (r: QueueRange): string => `${plural(r.messages, "message")}, queued from ${dateAndSeconds(r.from)} to ${dateAndSeconds(r.to)}`;
 const payloadText = (m: QueuedMessage): string => (m.payload === undefined ? hex(fromBase64(m.payload_base64)) : shown(m.payload)) + (m.truncated ? "…" : "");
 
+const inFlightText = (of: Owner): string => "The messages of that age are in flight, and a cut leaves those. " + ("client" in of
+  ? 'They go when the client acknowledges them. "Skip the oldest" gives up one of them.'
+  : "They go when the target takes them, so repair the target. If it rejects one of them, this page offers to set that aside.");
+
 // Queue reads messages only on request, because that needs a role and is audited.
 export function Queue({ of }: { of: Owner }): VNode {
   const [page, setPage] = useState<QueuePage & { search: Search }>();
@@ -44,6 +48,7 @@ export function Queue({ of }: { of: Owner }): VNode {
   });
   const preview = (path: Removal["path"], body: object): void => run(async () => {
     const result = await post(path, { ...body, dry_run: true });
+    if (result.in_flight) return inFlightText(of);
     return result.messages === 0 ? "There is nothing to delete." : setRemoval({ ...result, path, body });
   });
   const remove = async (r: Removal): Promise<string> => {

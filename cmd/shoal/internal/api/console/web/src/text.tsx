@@ -10,7 +10,7 @@ export const date = (time: string): string => new Date(time).toLocaleString("en-
 export const dateAndSeconds = (time = ""): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
 
 // exact shows a name with the spaces at its ends, which make it another name.
-export const exact = (name: string): string => shown(name, 1000).replace(/^ +| +$/g, (spaces) => "␣".repeat(spaces.length));
+export const exact = (name: string, length = 1000): string => shown(name, length).replace(/^ +| +$/g, (spaces) => "␣".repeat(spaces.length));
 
 // Ago takes the age from the node, because the browser's clock may be wrong.
 export const Ago = ({ moment, dated, none = "never" }: { moment?: Moment; dated?: boolean; none?: string }): VNode => (!moment ? <span class="muted">{none}</span> : (
