@@ -97,7 +97,7 @@ func TestConsoleComparesPresses(t *testing.T) {
 	p.shows(".counts", "6 rows")
 	p.checkRowsOfPresses()
 	p.look("readings")
-	p.find("a temperature", `document.querySelector("a.value")`, "it.click()")
+	p.find("a temperature", `document.querySelector("a.value:not(.text)")`, "it.click()")
 	p.shows(".chart", "from history plant")
 	p.checkLines(1)
 	p.look("readings with a chart")

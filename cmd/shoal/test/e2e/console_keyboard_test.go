@@ -34,7 +34,7 @@ func TestConsoleDemoByKeyboard(t *testing.T) {
 
 	open("Readings")
 	p.checkRowsOfPresses()
-	p.tabTo("", "a.value", forwards)
+	p.tabTo("", "a.value:not(.text)", forwards)
 	p.pressKey("Enter")
 	p.shows(".chart", "from history plant")
 	p.awaitResult("the focus on the chart", "document.activeElement.ariaLabel", "Chart")

@@ -61,4 +61,9 @@ func TestConsoleOfATenant(t *testing.T) {
 			t.Errorf("the page %s shows\n%s", page[0], text)
 		}
 	}
+
+	// A tenant's gap ends at the next full minute, which the chart must not give as a time that has passed.
+	n.shoal("history", "add", "late", "--topic=#", tokens)
+	p.visit("#/topics?topic=hall%2Foven&range=1h&history=late&charts=%5B%22temp%22%5D")
+	p.shows(".chart", "Before a time in the minute from")
 }

@@ -4,7 +4,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Compare, maxCompared } from "./compare.tsx";
 import { shown } from "./decode.ts";
 import { FieldChart, maxLines, type Source } from "./field_chart.tsx";
-import { fullName, isAlias, measured } from "./fields.ts";
+import { fieldsOf, fullName, isAlias, measured } from "./fields.ts";
 import { FormDialog, Input, type Values } from "./form.tsx";
 import { list, seconds } from "./format.js";
 import { AddHistory } from "./histories.tsx";
@@ -26,18 +26,21 @@ const maxCharts = 8;
 
 const isKeyed = (histories: History[], topic: string, key: "device" | "time"): boolean => keeping(histories, topic).some((h) => hasKey(h, topic, key));
 
-// useNumericFields returns the fields that have had a number in the messages: a device may send only what has changed. A
-// history may name them otherwise, by its keys or by a birth of Sparkplug B that the messages lack. Then its rows count.
-function useNumericFields(topic: string, messages: Message[], histories: History[]): { figures: string[]; rows: ReadingRow[] } {
+// useFields returns as figures the fields that have had a number in the messages, or have one in the topic's rows: a device may
+// send only what has changed. A history may name them otherwise, by its keys or by a birth of Sparkplug B that the messages
+// lack. Then only its rows count. texts are the other fields of the rows, which may have had numbers before.
+function useFields(topic: string, messages: Message[], histories: History[]): { figures: string[]; texts: string[]; rows: ReadingRow[] } {
   const readings = useMemo(() => messages.flatMap((m) => m.readings.items ?? []), [messages]);
   const hasKeys = isKeyed(histories, topic, "device") || isKeyed(histories, topic, "time");
-  const lacksBirth = keeping(histories, topic).length > 0 && readings.some((r) => isAlias(r.field));
-  const { data } = useReadings(hasKeys || lacksBirth ? { filter: topic, order: "age", limit: maxLines } : undefined, 3000);
+  const isKept = keeping(histories, topic).length > 0;
+  const lacksBirth = isKept && readings.some((r) => isAlias(r.field));
+  const { data } = useReadings(isKept ? { filter: topic, order: "age", limit: maxLines } : undefined, 3000);
   return useMemo(() => {
     const rows = data?.items ?? [];
     const live = lacksBirth ? readings.filter((r) => !isAlias(r.field)) : hasKeys ? [] : readings;
     const all = [...live, ...rows.flatMap((r) => r.values)];
-    return { figures: [...new Set(all.filter((r) => r.number !== undefined && !r.repeat).map((r) => r.field))], rows };
+    const figures = new Set(all.filter((r) => r.number !== undefined && !r.repeat).map((r) => r.field));
+    return { figures: [...figures], texts: fieldsOf(rows).filter((f) => !figures.has(f)), rows };
   }, [readings, hasKeys, lacksBirth, data]);
 }
 
@@ -70,7 +73,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   const [dialog, setDialog] = useState<"range" | "compare">();
   const [followed, setFollowed] = useState(new Map<string, Message[]>());
   const all = histories.data?.items ?? [];
-  const { figures, rows } = useNumericFields(topic, messages, all);
+  const { figures, texts, rows } = useFields(topic, messages, all);
 
   // The first message with a number decides what is shown until the user chooses.
   const first = useRef<{ field: string; age: number }>(undefined);
@@ -78,9 +81,9 @@ export function Charts({ topic, messages, current, histories, now: clock, params
   if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - (lastSampled(rows, field) ?? current.time) };
   const fields = (chartsOf(params, topic.startsWith("spBv1.0/")) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
   const change = (other: RouteParams): void => set({ charts: JSON.stringify(fields), fields: "", ...other });
-  const choices = [...new Set([...figures.slice(0, maxChoices), ...fields])];
+  const choices = [...new Set([...[...figures, ...texts].slice(0, maxChoices), ...fields])];
   if (choices.length === 0) return null;
-  const isCut = figures.length > maxChoices || current?.readings.cut;
+  const isCut = figures.length + texts.length > maxChoices || current?.readings.cut;
 
   const others = (listOf(params.with) ?? []).filter((t) => t !== topic).slice(0, maxCompared);
   const sources = [topic, ...others].map((t): Source => ({ topic: t, history: keeping(all, t, params.history)[0], live: t === topic ? messages : followed.get(t) ?? [] }));
@@ -99,7 +102,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
         {choices.map((name) => {
           const isChosen = fields.includes(name);
           return (
-            <label key={name} class="id">
+            <label key={name} class={texts.includes(name) ? "id muted" : "id"}>
               <input type="checkbox" checked={isChosen} disabled={!isChosen && fields.length >= maxCharts}
                 onChange={() => change({ charts: JSON.stringify(isChosen ? fields.filter((f) => f !== name) : [...fields, name]) })} />
               {fullName(name)}

@@ -4,7 +4,7 @@ import { useEffect, useState } from "preact/hooks";
 import { type Answer, get, post, type PostPath } from "./api.js";
 import { Preview } from "./connector_preview.tsx";
 import { type Editable, saveEdits } from "./edit.ts";
-import { Check, FormDialog, Input, messageOf, type Values } from "./form.tsx";
+import { Check, FormDialog, Input, messageOf, Question, type Values } from "./form.tsx";
 import { href } from "./hooks.js";
 import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
 import { FromFile, type Origin } from "./origin.tsx";
@@ -35,10 +35,14 @@ function columnsOf(lines: string[]): Record<string, string> {
   return Object.fromEntries(columns);
 }
 
+// partsOf splits a line that looks like a list. A Topic Filter may have these signs, so only the user knows.
+const partsOf = (line: string): string[] => line.split(/\s*[,;]\s*/).filter(Boolean);
+
 // draftOf gives the same defaults as shoal connector add. JSON is YAML too.
-function draftOf(v: Values): ConnectorDraft {
+function draftOf(v: Values, split = false): ConnectorDraft {
+  const filtersIn = (field: string): string[] => v.list(field, "\n").flatMap((line) => (split ? partsOf(line) : line));
   const name = v.text("name").trim();
-  const topics = v.list("topics", "\n");
+  const topics = filtersIn("topics");
   const files = { "url-file": v.text("url") };
   switch (v.text("target")) {
     case "postgres": {
@@ -51,7 +55,7 @@ function draftOf(v: Values): ConnectorDraft {
       return { name, files, yaml: JSON.stringify({ topics, http: {} }) };
     case "mqtt": {
       const rules = (filters: string[]): object[] | undefined => (filters.length > 0 ? filters.map((topic) => ({ topic })) : undefined);
-      const mqtt = { url: v.text("broker").trim(), username: v.optional("username"), out: rules(topics), in: rules(v.list("in", "\n")) };
+      const mqtt = { url: v.text("broker").trim(), username: v.optional("username"), out: rules(topics), in: rules(filtersIn("in")) };
       return { name, files: v.text("password") ? { "password-file": v.text("password") } : {}, yaml: JSON.stringify({ mqtt }) };
     }
   }
@@ -91,8 +95,13 @@ const Last = ({ filters }: { filters: (v: Values) => string[] }): VNode => (
 export function AddConnector({ close }: { close: () => void }): VNode {
   const [target, setTarget] = useState("postgres");
   const add = async (v: Values): Promise<undefined> => {
-    const { name } = await send("connectors", v, { no_check: v.text("no-check") !== "" });
-    location.hash = href("connectors", name);
+    const save = async (split: boolean): Promise<undefined> => {
+      const { name } = await send("connectors", v, { ...draftOf(v, split), no_check: v.text("no-check") !== "" });
+      location.hash = href("connectors", name);
+    };
+    const list = ["topics", "in"].flatMap((field) => v.list(field, "\n")).find((line) => partsOf(line)[0] !== line);
+    if (list === undefined) return save(false);
+    throw new Question(`"${list}" looks like a list, but each line is one Topic Filter`, [["Split into filters", () => save(true)], ["Keep as one filter", () => save(false)]]);
   };
   return (
     <FormDialog title="Add a connector" action="Add" submit={add} close={close}>

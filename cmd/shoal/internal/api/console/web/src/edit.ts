@@ -12,6 +12,8 @@ export interface Editable<T, F extends Fields> {
   fieldsOf: (thing: T) => F;
   // together are fields that give each other their meaning: an edit of one conflicts with a change of any.
   together?: (keyof F)[];
+  // changer names what may have changed the thing, if that need not be a person.
+  changer?: string;
 }
 
 // Write sends the edited fields. The node refuses them if the thing no longer has that revision.
@@ -30,7 +32,7 @@ export async function saveEdits<T extends object, F extends Fields>(of: Editable
     const clashes = [...guarded].filter((name) => now[name] !== known[name] && now[name] !== mine(name));
     if (clashes.length > 0) {
       const changes = clashes.map((name) => `${name.replaceAll("_", " ")} to ${now[name] ? `"${shown(now[name].replace(/\s*\n\s*/g, " "), 400)}"` : "none"}`);
-      throw new Question(`Nothing was saved, because somebody else has meanwhile changed ${changes.join(", and ")}`, [["Save mine anyway", () => save(now)]]);
+      throw new Question(`Nothing was saved, because ${of.changer ?? "somebody else"} has meanwhile changed ${changes.join(", and ")}`, [["Save mine anyway", () => save(now)]]);
     }
     return write(Object.fromEntries(edited.map((name) => [name, mine(name)])) as Partial<F>, thing.revision);
   };

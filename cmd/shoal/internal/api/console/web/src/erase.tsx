@@ -29,10 +29,14 @@ async function run(request: Erasure, report: (text: string) => void): Promise<Ou
     all.unreadable += last.unreadable_messages ?? 0;
     all.disconnected += last.disconnected ?? 0;
     if (!last.next) return all;
-    report(last.waits_for ? `Waiting: ${last.waits_for}` : `So far ${plural([...counts.values()].reduce((a, b) => a + b), "message")}`);
+    report(last.waits_for ? `Waiting: ${last.waits_for}` : `So far ${plural(totalOf(counts), "message")}`);
     all.last = await post("erase", { ...request, cursor: last.next });
   }
 }
+
+const totalOf = (counts: Counts): number => [...counts.values()].reduce((a, b) => a + b);
+
+const byArrival = "The range is that of the messages' arrival, and not of the times in their payloads.";
 
 const Places = ({ of }: { of: Outcome }): VNode => (
   <>
@@ -65,6 +69,7 @@ export function EraseDialog({ filter, close }: { filter: string; close: () => vo
         <Input label="Topic Filter" name="filter" required wide defaultValue={filter} placeholder="plant/ohio/#" />
         <Input label="From" name="since" type="datetime-local" />
         <Input label="Until" name="until" type="datetime-local" />
+        <p class="hint">{byArrival}</p>
         <p class="hint">{progress || "It covers histories, retained messages, queues and dead letters. Nothing is deleted before you have seen how much."}</p>
       </FormDialog>
     );
@@ -75,7 +80,7 @@ export function EraseDialog({ filter, close }: { filter: string; close: () => vo
     const { down_nodes: down, kept_directories: kept } = done.last;
     return (
       <>
-        <p>These are erased. The nodes now wipe them from their files.</p>
+        <p>{totalOf(done.counts) > 0 ? "These are erased. The nodes now wipe them from their files." : `No message was found to erase. ${byArrival}`}</p>
         <Places of={done} />
         {done.disconnected > 0 && <p>{plural(done.disconnected, "client")} had some of them in flight, and had to reconnect.</p>}
         {down && <Notice>These nodes are down, and wipe their files when they return: {down.join(", ")}.</Notice>}
@@ -86,7 +91,8 @@ export function EraseDialog({ filter, close }: { filter: string; close: () => vo
   return (
     <FormDialog key="erase" title="Erase these messages?" action="Erase" danger submit={erase} close={close}>
       <div class="wide">
-        <p>This deletes for good the messages of <code>{shown(request.filter)}</code>{request.since && ` from ${date(request.since)}`} until {date(request.until)}.</p>
+        <p>This deletes for good the messages of <code>{shown(request.filter)}</code> that arrived{request.since && ` from ${date(request.since)}`} until {date(request.until)}.</p>
+        {totalOf(found.preview.counts) === 0 && <Notice>No message was found. {byArrival}</Notice>}
         <Places of={found.preview} />
         <p class="hint">{progress}</p>
       </div>

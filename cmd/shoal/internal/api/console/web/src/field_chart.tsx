@@ -3,17 +3,17 @@ import type { VNode } from "preact";
 import { csv } from "./csv.ts";
 import { shown } from "./decode.ts";
 import { fullName, rowName } from "./fields.ts";
-import { count, seconds } from "./format.js";
+import { count, plural } from "./format.js";
 import { HistoryGaps } from "./history_gaps.tsx";
 import { href } from "./hooks.js";
 import type { Message } from "./messages.ts";
 import type { History } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { Notice } from "./parts.jsx";
-import { usePast } from "./past.ts";
+import { type Past, usePast } from "./past.ts";
 import { save } from "./payload.tsx";
-import { moment, Plot } from "./plot.tsx";
-import { type Point, pointsOf } from "./points.ts";
+import { moment, Plot, spanText } from "./plot.tsx";
+import { faultsOf, type Point, pointsOf } from "./points.ts";
 import type { Range } from "./range.ts";
 import { someNames } from "./reading_notes.tsx";
 
@@ -38,9 +38,9 @@ function labelsOf(topics: string[]): string[] {
 const colours = 12;
 export const maxLines = 4 * colours;
 
-// rowsOf returns the rows of a topic that have points, or else the one that is asked for.
-function rowsOf(points: Map<string, Point[]>, topic: string, device: string): string[] {
-  const rows = [...points.keys()].filter((row) => row === topic || row.startsWith(`${topic}#`));
+// rowsOf returns the rows of a topic that have samples, or else the one that is asked for.
+function rowsOf({ points, faults }: Past, topic: string, device: string): string[] {
+  const rows = [...new Set([...points.keys(), ...faults.map((f) => f.row)])].filter((row) => row === topic || row.startsWith(`${topic}#`));
   return rows.length > 0 ? rows.sort((a, b) => a.localeCompare(b, "en", { numeric: true })) : [rowName({ topic, device })];
 }
 
@@ -70,13 +70,15 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
   const labels = labelsOf(sources.map((s) => s.topic));
   const lines = sources.flatMap((s, n) => {
     const label = labels[n] ?? "";
-    if (!s.history) return [{ row: s.topic, label, points: pointsOf(s.live.filter((m) => m.time >= from && m.time <= to), field) }];
-    return rowsOf(past.points, s.topic, device).map((row) => {
+    const live = s.live.filter((m) => m.time >= from && m.time <= to);
+    if (!s.history) return [{ row: s.topic, label, points: pointsOf(live, field), faults: faultsOf(live, field) }];
+    return rowsOf(past, s.topic, device).map((row) => {
       const own = device ? "" : shown(row.slice(s.topic.length + 1), 80);
-      return { row, label: !own ? label : sources.length > 1 ? `${label}#${own}` : own, points: past.points.get(row) ?? [] };
+      return { row, label: !own ? label : sources.length > 1 ? `${label}#${own}` : own, points: past.points.get(row) ?? [], faults: past.faults.filter((f) => f.row === row).map((f) => f.time) };
     });
   }).map((line, n) => ({ ...line, colour: `--series-${n % colours + 1}` }));
   const isEmpty = lines.every((l) => l.points.length === 0);
+  const faults = lines.flatMap((l) => l.faults);
   const items = [...new Set(lines.flatMap((l) => mixedItems(l.points)))];
   const exportCSV = (): void => save("chart.csv", csv(["topic", "field", "start", "count", "min", "mean", "max"],
     lines.flatMap((l) => l.points.map((p) => [l.row, field || "value", new Date(p.time), p.count, p.min, p.mean, p.max]))));
@@ -92,13 +94,15 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
       <Plot title={name} lines={lines.slice(0, maxLines)} bounds={bounds} from={from} to={to} zoom={(a, b) => setRange({ span: b - a, end: b })} />
       {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
       {lines.length > maxLines && <Notice>The chart has {maxLines} of {count(lines.length)} devices. Choose another one on the page <a href={href("readings", undefined, { filter: stored[0]?.topic })}>Readings</a>.</Notice>}
+      {faults.length > 0 && <Notice>No number in {plural(faults.length, "sample")}, last at {moment(faults.reduce((a, b) => Math.max(a, b)))}. No line is drawn through these.</Notice>}
+      {past.unsearched > 0 && <Notice>Up to {plural(past.unsearched, "message")} of this range had no number in this field. Zoom in to see whether the line breaks there.</Notice>}
       {past.hasTooLate && <Notice>Some samples came too late to be placed by their time, and are missing.</Notice>}
       {past.gaps.length > 0 && <HistoryGaps of="chart" gaps={past.gaps} to={to} />}
       {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
       <p class="hint">
         {range.end !== undefined && `${moment(from)} to ${moment(to)}. `}
         {names.length > 0 && <>
-          {past.isSplit ? "Each reading" : `Mean, minimum and maximum of each ${past.interval < 1000 ? `${past.interval} ms` : seconds(past.interval / 1000)}`}, from history{" "}
+          {past.isSplit ? "Each reading" : `Mean, minimum and maximum of each ${spanText(past.interval)}`}, from history{" "}
           {names.map((name, i) => <>{i > 0 && ", "}<a href={href("histories", name)}>{name}</a></>)}.{" "}
         </>}
         Drag to zoom.

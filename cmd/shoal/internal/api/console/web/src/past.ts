@@ -4,8 +4,8 @@ import { get, type Params, type Problem } from "./api.js";
 import { rowName } from "./fields.ts";
 import { type Poll, usePoll } from "./hooks.js";
 import { fromHistory, type Message } from "./messages.ts";
-import type { History, HistoryGap, HistoryMessage, HistoryMessages, HistoryPage } from "./model.ts";
-import { birthTopic, type Point, pointsOf } from "./points.ts";
+import type { History, HistoryGap, HistoryMessage, HistoryMessages, HistoryPage, HistorySamples } from "./model.ts";
+import { type Point, tick } from "./points.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
 import { ownTenant } from "./role.ts";
 
@@ -56,7 +56,7 @@ function add(all: Points, topic: string, p: Point): void {
   const was = points.get(p.time);
   const count = p.count + (was?.count ?? 0);
   points.set(p.time, !was ? p : {
-    time: p.time, count, min: Math.min(was.min, p.min), mean: was.mean + (p.mean - was.mean) * (p.count / count), max: Math.max(was.max, p.max),
+    time: p.time, span: p.span, count, min: Math.min(was.min, p.min), mean: was.mean + (p.mean - was.mean) * (p.count / count), max: Math.max(was.max, p.max),
     item: was.item, mixed: was.mixed === true || p.mixed === true || was.item !== p.item,
   });
   all.set(topic, points);
@@ -65,34 +65,63 @@ function add(all: Points, topic: string, p: Point): void {
 // maxSingles is how many readings a chart shows one by one, however close they are.
 const maxSingles = 40;
 
+// maxSearched is how many samples a chart reads at once, to find those that are no number.
+const maxSearched = 20_000;
+
+// Sample is one value of a row. Without a number it is a fault, such as "ERR".
+interface Sample {
+  row: string;
+  time: number;
+  number?: number;
+}
+
+// Part is a time that is being read. It counts the numbers so far, and the messages that had none.
+interface Part {
+  since: number;
+  until: number;
+  cursor?: string;
+  isSummed?: boolean;
+  numbers: number;
+  others: number;
+}
+
+// Faults has the samples that were no number, and the parts that are too long to search for them.
+interface Faults {
+  found: Sample[];
+  unsearched: Part[];
+}
+
 // Late samples make a chart read its range again: after at least this pause, and for at most this share of the time.
 const minRereadPause = 5000;
 const rereadShare = 0.05;
 
 // StatsReader reads one field of some topics from one history. What lies before the history's newest message does not
 // change, so it reads that once. Only the few seconds after it are read at each update. If the history places samples by
-// their own time, the past does change, and is read again now and then.
+// their own time, the past does change, and is read again now and then. So is a tenant's, who is not told of erased messages.
 class StatsReader {
   // points is what the chart shows, by row.
   points = new Map<string, Point[]>();
   // gaps has the times that the points lack, by their reason and beginning.
   readonly gaps = new Map<string, HistoryGap>();
+  faults: Faults = { found: [], unsearched: [] };
   hasMissed = false;
   hasTooLate = false;
   isComplete = false;
-  // isSplit: each point is one reading, although some share an interval.
+  // isSplit: each point is one reading at its own time.
   isSplit = false;
 
   readonly #settled: Points = new Map();
+  #settledFaults: Faults = { found: [], unsearched: [] };
   #settledUntil = 0;
   #rereadAt = Infinity;
   // #unfinished is the read that goes on after a failure.
-  #unfinished?: { until: number; params: Params };
+  #unfinished?: Part;
 
-  // #singles has the readings of intervals, by the interval's topic, time and count.
-  #singles = new Map<string, Point[]>();
+  // #singles has the readings of intervals, by the interval's row, time and count.
+  #singles = new Map<string, Sample[]>();
 
-  constructor(readonly history: string, readonly field: string, readonly device: string, readonly topics: string[], readonly interval: number, readonly hasTime: boolean) {}
+  constructor(readonly history: string, readonly field: string, readonly device: string, readonly topics: string[], readonly interval: number,
+    readonly hasTime: boolean, readonly hasDevice: boolean) {}
 
   // update reads from since to until, which may be Infinity. During the first read it calls progress after each page.
   async update(since: number, until: number, newest: number, signal: AbortSignal, progress: () => void): Promise<void> {
@@ -102,65 +131,98 @@ class StatsReader {
     if (began > this.#rereadAt && !this.#unfinished) {
       this.#settled.clear();
       this.gaps.clear();
+      this.#settledFaults = { found: [], unsearched: [] };
       [this.#settledUntil, this.#rereadAt] = [0, Infinity];
     }
     const [begin, end] = [Math.max(since, this.#settledUntil), Math.min(until, newest)];
-    if (begin < end) this.#unfinished ??= { until: end, params: { since: iso(begin), until: iso(end) } };
-    while (this.#unfinished) {
-      const cursor = await this.#readPage(this.#unfinished.params, this.#settled, signal);
-      if (cursor) this.#unfinished.params = { cursor };
-      else [this.#settledUntil, this.#unfinished] = [this.#unfinished.until, undefined];
-      if (cursor && !this.isComplete) {
+    if (begin < end) this.#unfinished ??= { since: begin, until: end, numbers: 0, others: 0 };
+    if (this.#unfinished) {
+      await this.#read(this.#unfinished, this.#settled, this.#settledFaults, signal, () => {
+        if (this.isComplete) return;
         this.#show(this.#settled);
         progress();
-      }
+      });
+      [this.#settledUntil, this.#unfinished] = [this.#unfinished.until, undefined];
     }
+    const { found, unsearched } = this.#settledFaults;
+    this.#settledFaults = { found: found.filter((s) => s.time >= since), unsearched: unsearched.filter((p) => p.until > since) };
     for (const points of this.#settled.values()) for (const time of points.keys()) if (time < since) points.delete(time);
 
     const all: Points = new Map([...this.#settled].map(([topic, points]) => [topic, new Map(points)]));
     const rest = Math.max(since, this.#settledUntil);
-    if (rest < until) {
-      let cursor = await this.#readPage({ since: iso(rest), until: until < Infinity ? iso(until) : undefined }, all, signal);
-      while (cursor) cursor = await this.#readPage({ cursor }, all, signal);
-    }
-    if (!this.hasTime) await this.#split(all, signal); // messages are found by their arrival
-    else if (this.#rereadAt === Infinity) this.#rereadAt = began + Math.max(minRereadPause, (performance.now() - began) / rereadShare);
+    const faults = structuredClone(this.#settledFaults);
+    if (rest < until) await this.#read({ since: rest, until, numbers: 0, others: 0 }, all, faults, signal);
+    await this.#split(all, signal);
+    if ((this.hasTime || ownTenant()) && this.#rereadAt === Infinity) this.#rereadAt = began + Math.max(minRereadPause, (performance.now() - began) / rereadShare);
     this.#show(all);
+    this.faults = faults;
     this.isComplete = true;
   }
 
-  // #split replaces each mean by its readings, if there are few in all. Several may have one time, so no interval is short enough.
+  // #read adds the points and the faults of a part. After a failure it goes on where it was.
+  async #read(part: Part, points: Points, faults: Faults, signal: AbortSignal, progress?: () => void): Promise<void> {
+    while (!part.isSummed) {
+      await this.#readPage(part, points, signal);
+      if (part.cursor) progress?.();
+      else part.isSummed = true;
+    }
+    // The node counts only messages without any number. With keys, a fault may share its message with numbers.
+    if (part.others === 0 && (part.numbers === 0 || !(this.hasTime || this.hasDevice))) return;
+    if (part.numbers + part.others > maxSearched) faults.unsearched.push(part);
+    else faults.found = faults.found.concat((await this.#readSamples(part.since, part.until, signal)).filter((s) => s.number === undefined));
+  }
+
+  // #split replaces each interval by its readings, if there are few in all. Several may have one time, so no interval is short enough.
   async #split(all: Points, signal: AbortSignal): Promise<void> {
-    const flat = (): [string, Point][] => [...all].flatMap(([topic, points]) => [...points.values()].map((p): [string, Point] => [topic, p]));
-    const means = flat().reduce((n, [, p]) => n + p.count, 0) > maxSingles ? [] : flat().filter(([, p]) => p.count > 1);
-    const singles = new Map<string, Point[]>();
-    for (const [topic, mean] of means) {
-      const key = JSON.stringify([topic, mean.time, mean.count]);
-      const points = this.#singles.get(key) ?? await this.#readSingles(topic, mean.time, signal);
-      singles.set(key, points);
-      if (points.length !== mean.count) continue; // one page did not have them all, or another has come since
-      all.get(topic)?.delete(mean.time);
-      for (const p of points) add(all, topic, p);
+    const every = [...all].flatMap(([row, points]) => [...points.values()].map((mean) => ({ row, mean, key: JSON.stringify([row, mean.time, mean.count]) })));
+    const means = every.reduce((n, { mean }) => n + mean.count, 0) > maxSingles ? [] : every;
+    const unread = means.filter(({ key }) => !this.#singles.has(key)).map(({ mean }) => mean.time);
+    const samples = unread.length > 0 ? await this.#readSamples(Math.min(...unread), Math.max(...unread) + this.interval, signal) : [];
+    const singles = new Map<string, Sample[]>();
+    this.isSplit = means.length > 0;
+    for (const { row, mean, key } of means) {
+      const own = this.#singles.get(key) ?? samples.filter((s) => s.row === row && s.number !== undefined && s.time >= mean.time && s.time < mean.time + this.interval);
+      singles.set(key, own);
+      if (own.length !== mean.count) { // another has come since
+        this.isSplit = false;
+        continue;
+      }
+      all.get(row)?.delete(mean.time);
+      let time = -Infinity;
+      for (const { time: at, number: n = 0 } of own.toSorted((a, b) => a.time - b.time)) {
+        time = Math.max(at, time + tick);
+        add(all, row, { time, count: 1, min: n, mean: n, max: n, item: mean.item, mixed: mean.mixed });
+      }
     }
     this.#singles = singles;
-    this.isSplit = means.length > 0 && flat().every(([, p]) => p.count === 1);
   }
 
-  async #readSingles(row: string, start: number, signal: AbortSignal): Promise<Point[]> {
-    const topic = row.split("#", 1)[0]!;
-    const filter = [...new Set([topic, birthTopic(topic)])];
-    const page = await get("history/messages", { name: this.history, filter, since: iso(start), until: iso(start + this.interval), readings: true, limit: 1000 }, signal);
-    const own = (m: HistoryMessage): Message["readings"] => ({ items: m.readings?.items?.filter((r) => rowName({ topic, device: r.device }) === row) });
-    return pointsOf(page.items.map((m) => ({ time: Date.parse(m.time), readings: own(m) })), this.field);
+  #query(since: number, until: number, cursor?: string): Params {
+    return { name: this.history, device: this.device, filter: this.topics, ...(cursor ? { cursor } : { since: iso(since), until: until < Infinity ? iso(until) : undefined }) };
   }
 
-  async #readPage(params: Params, into: Points, signal: AbortSignal): Promise<string | undefined> {
-    const page = await get("history/stats", { name: this.history, interval: `${this.interval}ms`, field: this.field, device: this.device, filter: this.topics, ...params }, signal);
-    for (const { topic, device, start, ...figures } of page.items) add(into, rowName({ topic, device }), { time: Date.parse(start), ...figures });
+  async #readSamples(since: number, until: number, signal: AbortSignal): Promise<Sample[]> {
+    const samples: Sample[] = [];
+    let cursor: string | undefined;
+    do {
+      const page: HistorySamples = await get("history/samples", { ...this.#query(since, until, cursor), field: [this.field], limit: 1000 }, signal);
+      samples.push(...page.items.map((s) => ({ row: rowName(s), time: Date.parse(s.time), number: s.values[0]?.number })));
+      cursor = page.next;
+    } while (cursor);
+    return samples;
+  }
+
+  async #readPage(part: Part, into: Points, signal: AbortSignal): Promise<void> {
+    const page = await get("history/stats", { ...this.#query(part.since, part.until, part.cursor), interval: `${this.interval}ms`, field: this.field }, signal);
+    for (const { topic, device, start, ...figures } of page.items) {
+      add(into, rowName({ topic, device }), { time: Date.parse(start), span: this.interval, ...figures });
+      part.numbers += figures.count;
+    }
+    part.others += page.without_number ?? 0;
+    part.cursor = page.next;
     this.hasTooLate ||= Boolean(page.too_late);
     this.hasMissed ||= Boolean(page.missed);
     for (const gap of page.gaps ?? []) this.gaps.set(JSON.stringify([gap.text, gap.since]), gap);
-    return page.next;
   }
 
   #show(all: Points): void {
@@ -171,6 +233,10 @@ class StatsReader {
 export interface Past {
   // points is by row.
   points: Map<string, Point[]>;
+  // faults are the samples that were no number.
+  faults: Sample[];
+  // unsearched counts messages without a number whose times are unknown.
+  unsearched: number;
   interval: number;
   isComplete: boolean;
   // isSplit means that the points are single readings, and not the means of intervals.
@@ -191,8 +257,9 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   latest.current = { topics, from };
   const readers = useMemo(() => [...new Set(topics.map((t) => t.history.name))].map((name) => {
     const own = topics.filter((t) => t.history.name === name);
-    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, own.some((t) => hasKey(t.history, t.topic, "time")));
-  }), [JSON.stringify([topics.map(({ topic, history: h }) => [topic, h.name, h.device, h.time, h.time_format, h.time_zone, h.for_topics]), field, device, range])]);
+    const has = (key: "device" | "time"): boolean => own.some((t) => hasKey(t.history, t.topic, key));
+    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, has("time"), has("device"));
+  }), [JSON.stringify([topics.map(({ topic, history: h }) => [topic, h.name, h.erased, h.device, h.time, h.time_format, h.time_zone, h.for_topics]), field, device, range])]);
   const [, setPages] = useState(0);
   const { error } = usePoll(async (signal) => {
     for (const reader of readers) {
@@ -201,6 +268,8 @@ export function usePast(topics: { topic: string; history: History }[], field: st
     }
   }, interval < 60_000 ? 1000 : 5000, [readers]);
   return {
+    faults: readers.flatMap((r) => r.faults.found),
+    unsearched: readers.flatMap((r) => r.faults.unsearched).reduce((n, part) => n + part.others, 0),
     points: new Map(readers.flatMap((r) => [...r.points])), interval, error,
     isComplete: readers.every((r) => r.isComplete), isSplit: readers.every((r) => r.isSplit), hasMissed: readers.some((r) => r.hasMissed),
     hasTooLate: readers.some((r) => r.hasTooLate), gaps: readers.flatMap((r) => [...r.gaps.values()]).filter((g) => !g.until || Date.parse(g.until) > from),
@@ -240,7 +309,7 @@ async function lastMessage(history: History, topic: string, signal: AbortSignal)
 
 // useLastMessage reads the newest message that a history has of a topic, once. data is null if it has none.
 export function useLastMessage(history: History | undefined, topic: string): Poll<Message | null> {
-  const state = useMemo((): { found?: Message | null } => ({}), [history?.name, topic]);
+  const state = useMemo((): { found?: Message | null } => ({}), [history?.name, history?.erased, topic]);
   return usePoll(async (signal) => {
     if (state.found === undefined) {
       const last = history && await lastMessage(history, topic, signal);

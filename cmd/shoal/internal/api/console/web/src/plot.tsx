@@ -3,6 +3,7 @@ import type { VNode } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { axisOf, colour, useColours } from "./chart.jsx";
+import { seconds } from "./format.js";
 import { type Bounds, boundsText, figure } from "./numbers.ts";
 import type { Point } from "./points.ts";
 
@@ -11,6 +12,8 @@ export interface Line {
   // colour is a variable of style.css.
   colour: string;
   points: Point[];
+  // faults are the times of samples that were no number.
+  faults: number[];
 }
 
 interface Props {
@@ -36,6 +39,8 @@ const meanDigits = 5;
 const valueOf = (p?: Point): string => (p ? figure(p.mean, p.min < p.max ? meanDigits : undefined) : "–");
 
 export const moment = (time: number): string => new Date(time).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+export const spanText = (span: number): string => (span < 1000 ? `${span} ms` : seconds(span / 1000));
 
 // Plot draws each line as its means, in a band from its minima to its maxima. The highest and the lowest sample have a dot.
 export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
@@ -68,7 +73,7 @@ export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
       series: [{}, ...strokes.flatMap((stroke, n): uPlot.Series[] => {
         const dot = { show: false, size: 5, stroke, fill: stroke };
         const edge = (sign: number): uPlot.Series => (
-          { stroke: translucent(stroke, 0.6), width: 1, points: { ...dot, filter: (u, i) => peak(u.data[i] ?? [], u.data[3 * n + 1] ?? [], sign) } }
+          { stroke: translucent(stroke, 0.6), width: 1, points: { ...dot, filter: (u, i) => peak(u.data[i] ?? [], sign) } }
         );
         return [{ stroke, width: 1.75, points: { ...dot, filter: (u, i) => dots(u.data[i] ?? [], latest.current.lines[n]?.points.length ?? 0) } }, edge(1), edge(-1)];
       })],
@@ -97,7 +102,7 @@ export function Plot({ title, lines, bounds, from, to, zoom }: Props): VNode {
             <li key={n}>
               <i class="swatch" style={{ background: `var(${l.colour})` }} /><bdi>{l.label}</bdi> <b>{valueOf(p)}</b>
               {p && p.min < p.max && ` (mean of ${figure(p.min)} to ${figure(p.max)})`}
-              {p && <> <span class="time">at {moment(p.time)}</span></>}
+              {p && <> <span class="time">{p.span ? `in the ${spanText(p.span)} from` : "at"} {moment(p.time)}</span></>}
             </li>
           );
         })}
@@ -115,18 +120,23 @@ function nearest(points: Point[], time: number, within: number): Point | undefin
 
 const median = (numbers: number[]): number => numbers.toSorted((a, b) => a - b)[(numbers.length - 1) >> 1] ?? 0;
 
-// silences returns the pauses through which no line may be drawn.
-function silences(points: Point[]): { from: number; to: number }[] {
-  const pauses = points.slice(1).map((p, i) => ({ from: points[i]!.time, to: p.time }));
+// breaks returns the pauses through which no line may be drawn: the long ones, and those that may have a fault.
+function breaks({ points, faults }: Line): { from: number; to: number }[] {
+  const pauses = points.slice(1).map((p, i) => ({ from: points[i]!.time, to: p.time, end: Math.floor(p.time) + (p.span ?? 1) }));
   const usual = Math.max(median(pauses.map((p) => p.to - p.from)), 1000);
   const longest = usual * Math.max(sampleGaps / median(points.map((p) => p.count)), pointGaps);
-  return pauses.filter((p) => p.to - p.from > longest);
+  const times = faults.toSorted((a, b) => a - b);
+  let next = 0; // the first fault that is not before the pause
+  return pauses.filter((p) => {
+    while ((times[next] ?? Infinity) < Math.floor(p.from)) next++;
+    return p.to - p.from > longest || (times[next] ?? Infinity) < p.end;
+  });
 }
 
 // columns returns all times, and then mean, maximum and minimum of each line. uPlot draws across undefined, and at null it
-// leaves out only the part between the neighbouring times. So all times of a silence are null, also those of other lines.
+// leaves out only the part between the neighbouring times. So all times of a break are null, also those of other lines.
 function columns(lines: Line[]): uPlot.AlignedData {
-  const silent = lines.map((l) => silences(l.points));
+  const silent = lines.map(breaks);
   const times = [...new Set([...lines.flatMap((l) => l.points.map((p) => p.time)), ...silent.flat().map((s) => (s.from + s.to) / 2)])].sort((a, b) => a - b);
   return [times, ...lines.flatMap(({ points }, n) => {
     const [byTime, begins] = [new Map(points.map((p) => [p.time, p])), new Set(silent[n]!.map((s) => s.from))];
@@ -141,11 +151,11 @@ function columns(lines: Line[]): uPlot.AlignedData {
 
 type Column = ArrayLike<number | null | undefined>;
 
-// peak returns the place of the highest value, or with the sign -1 of the lowest, unless the line of the means goes through it.
-function peak(values: Column, means: Column, sign: number): number[] {
+// peak returns the place of the highest value, or with the sign -1 of the lowest.
+function peak(values: Column, sign: number): number[] {
   const signed = Array.from(values, (v) => (typeof v === "number" ? sign * v : -Infinity));
   const place = signed.reduce((best, v, i) => (v > signed[best]! ? i : best), 0);
-  return values[place] === means[place] ? [] : [place];
+  return typeof values[place] === "number" ? [place] : [];
 }
 
 // dots returns the places that get a dot: all if there are few, and otherwise those that no line touches.

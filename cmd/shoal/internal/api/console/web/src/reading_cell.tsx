@@ -78,7 +78,12 @@ export function Cell({ value: v, row, column, link, isChosen }: { value: Reading
   const spoken = (v.outside ?? v.unchecked) && <span class="hidden"> {v.outside ? "outside its limits" : "cannot be checked"}</span>;
   const reason = v.unknown ? reasons[v.unknown] : v.advice && shown(v.advice, maxAdvice);
   if (v.number === undefined) {
-    return <span class={`value text ${state} ${v.unknown ? "unknown" : ""}`} title={reason ?? ago}>{label}<bdi>{shown(v.text ?? (isUnsure ? "(empty)" : ""))}</bdi>{spoken}{age}</span>;
+    // The field may have had numbers before, so a text has a chart too.
+    return (
+      <a class={`value text ${state} ${v.unknown ? "unknown" : ""}`} href={link} aria-current={isChosen ? "true" : undefined} title={reason ?? ago}>
+        {label}<bdi>{shown(v.text ?? (isUnsure ? "(empty)" : ""))}</bdi>{spoken}{age}
+      </a>
+    );
   }
   const t = v.trend;
   const samples = t && `${readingText(t.min, undefined, column.bounds)} to ${readingText(t.max, undefined, column.bounds)} in samples of ${seconds(t.seconds)}`;

@@ -30,7 +30,12 @@ export function SessionLimits({ session, close }: { session: SessionDetails; clo
   const [seen] = useState(session); // the page behind the dialog moves on
   const { client } = seen;
   const f = fieldsOf(seen);
-  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read: () => get("session", { client }), fieldsOf }, seen, v, async (edited, revision) => {
+  const read = async (): Promise<SessionDetails> => {
+    const now = await get("session", { client });
+    if (now.node) throw new Error("Nothing was saved, because the client has connected again. These limits are for a client that is away");
+    return now;
+  };
+  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read, fieldsOf, changer: "a reconnect of the client or somebody else" }, seen, v, async (edited, revision) => {
     if (Object.keys(edited).length === 0) return;
     const { missing } = await post("sessions/limit", {
       client, revision, queue_overflow: edited.policy, max_queued_messages: given(edited.maximum_messages, Number),

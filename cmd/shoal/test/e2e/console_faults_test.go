@@ -1,0 +1,153 @@
+package e2e
+
+import (
+	"fmt"
+	"net/url"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/mqtttest"
+)
+
+// TestConsoleChartsWhatIsStored has a part for each rule. They share a node and a browser, and each has its own topics.
+//
+//test:long
+func TestConsoleChartsWhatIsStored(t *testing.T) {
+	skipIfShort(t)
+	n, gateway := startKeepingNode(t)
+	n.shoal("history", "change", "plant", "--for=plant/timed/#", "--time=ts")
+	p := openConsole(t, n.http)
+	end := time.Now().Truncate(time.Minute)
+	// sendTimed sends a batch with a sample for each second, of which the last is a second before end.
+	sendTimed := func(topic string, temps ...string) {
+		var samples []string
+		for i, temp := range temps {
+			samples = append(samples, fmt.Sprintf(`{"ts":%d,"temp":%s}`, end.Add(time.Duration(i-len(temps))*time.Second).UnixMilli(), temp))
+		}
+		gateway.Publish(topic, "["+strings.Join(samples, ",")+"]", 1)
+	}
+	openLast := func(topic string, span time.Duration) {
+		p.openReadings("filter", topic, "topic", topic, "field", "temp", "from", end.Add(-span).Format(time.RFC3339), "to", end.Format(time.RFC3339))
+		p.shows(".reading-chart h2", topic)
+	}
+	openTopic := func(topic string) { p.visit("#/topics?" + url.Values{"topic": {topic}, "range": {"5m"}}.Encode()) }
+	means := func() string {
+		var all []float64
+		for _, r := range p.exported() {
+			all = append(all, r.mean)
+		}
+		return fmt.Sprint(all)
+	}
+	part := func(name string, run func()) {
+		t.Run(name, func(own *testing.T) {
+			p.t = own
+			defer func() { p.t = t }()
+			p.visit("#/none")
+			p.shows("h1", "No such page")
+			run()
+		})
+	}
+
+	part("an open chart drops what is erased", func() {
+		gateway.Publish("plant/erased", "41", 1)
+		gateway.Publish("plant/other", "1", 1) // a chart reads the newest message again anyway
+		openTopic("plant/erased")
+		p.shows(".chart ul", "Value 41 at")
+		n.shoal("erase", "plant/erased", "--force")
+		p.shows(".chart", "No numbers in this range")
+	})
+
+	for i, fault := range []string{`"ERR"`, "null"} {
+		part("no line goes through "+fault, func() {
+			topic := fmt.Sprint("plant/timed/fault", i)
+			sendTimed(topic, "20", "21", fault, fault, fault, fault, fault, "80", "81")
+			openLast(topic, 10*time.Second)
+			p.shows(".chart", "No number in 5 samples")
+			p.awaitInk("the line before the faults", 0.13, 0.17, 0, 1, true)
+			p.awaitInk("a line through the faults", 0.25, 0.75, 0, 1, false)
+		})
+	}
+
+	part("intervals break at a fault, and are not called samples", func() {
+		temps := strings.Fields(strings.Repeat("20 ", 25) + strings.Repeat("null ", 5) + strings.Repeat("80 ", 10) + "90 " + strings.Repeat("80 ", 19))
+		sendTimed("plant/timed/many", temps...)
+		openLast("plant/timed/many", time.Minute)
+		p.shows(".chart ul", "Value 80 in the 200 ms from")
+		p.awaitInk("a line through the faults", 0.42, 0.48, 0, 1, false)
+	})
+
+	part("live messages break too", func() {
+		openTopic("live")
+		p.shows(".topic", "Waiting for the first message")
+		for _, temp := range []string{"20", `"ERR"`, "80"} {
+			gateway.Publish("live", `{"temp":`+temp+`}`, 1)
+		}
+		p.shows(".chart", "No number in 1 sample,")
+	})
+
+	part("few samples with their own time are drawn one by one", func() {
+		sendTimed("plant/timed/few", "10", "11", "77")
+		openLast("plant/timed/few", 7*24*time.Hour)
+		p.shows(".chart ul", "Value 77 at")
+		if rows := p.exported(); means() != "[10 11 77]" || !rows[2].start.Equal(end.Add(-time.Second)) {
+			p.t.Errorf("the chart has %v", rows)
+		}
+	})
+
+	part("the past of a dead probe is a click away", func() {
+		gateway.Publish("plant/probe", `{"temp":21,"flow":7,"rpm":900}`, 1)
+		gateway.Publish("plant/probe", `{"temp":"ERR","rpm":901}`, 1)
+		p.openReadings("filter", "plant/probe")
+		p.find("the fault", `[...document.querySelectorAll("a.value")].find((a) => a.innerText.includes("ERR"))`, "it.click()")
+		p.shows(".chart ul", "Value 21 at")
+		p.shows(".chart", "No number in 1 sample,")
+		openTopic("plant/probe")
+		p.shows(".choices", "flow")
+		p.tick("temp")
+		p.shows(".chart ul", "Value 21 at")
+	})
+
+	part("Erase says what its range means, and if it finds nothing", func() {
+		p.visit("#/histories")
+		p.click("Erase messages…")
+		p.shows("dialog", "arrival")
+		p.fill("Topic Filter", "plant/nothing")
+		p.click("Count")
+		p.shows("dialog", "No message was found.")
+		p.click("Erase")
+		p.shows("dialog", "No message was found to erase")
+		p.click("Close")
+	})
+
+	part("a connector's form asks about a list in one line", func() {
+		p.visit("#/connectors")
+		p.click("Add connector…")
+		p.fill("Name", "hook")
+		p.choose("Target", "HTTP")
+		p.fill("Topic Filters, one on each line", "t/a, t/b")
+		p.fill("URL", "http://"+n.http+"/hook")
+		p.tick("Save it even if the target is away or refuses")
+		p.click("Add")
+		p.shows("dialog", "looks like a list")
+		p.click("Split into filters")
+		p.shows("h1", "hook")
+		p.awaitResult("the filters", `fetch("/api/v1/connector/definition?name=hook").then((r) => r.json()).then((d) => /t\/a, t\/b/.test(d.yaml) + " " + /t\/b/.test(d.yaml))`, "false true")
+	})
+
+	part("Queue limits names a reconnect", func() {
+		connect := func() *mqtttest.Client {
+			c := mqtttest.DialTest(t, n.mqtt, packet.V5)
+			c.Connect(mqtttest.ID("app"), mqtttest.Expiry(3600), mqtttest.KeepAlive(0))
+			return c
+		}
+		connect().Close()
+		p.visit("#/clients/app")
+		p.click("Queue limits…")
+		p.fill("Maximum messages", "5")
+		connect()
+		p.click("Save")
+		p.shows("dialog", "the client has connected again")
+	})
+}
