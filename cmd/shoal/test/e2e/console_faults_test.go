@@ -78,6 +78,18 @@ func TestConsoleChartsWhatIsStored(t *testing.T) {
 		p.awaitInk("a line through the faults", 0.42, 0.48, 0, 1, false)
 	})
 
+	part("a sparkline breaks at a silence and at a fault", func() {
+		for i, temp := range []string{"20", "21", "22", "50", "51", `"ERR"`, "80", "81"} {
+			at := end.Add(time.Duration(i-8) * time.Second)
+			if i < 3 {
+				at = at.Add(-10 * time.Minute)
+			}
+			gateway.Publish("plant/timed/spark", fmt.Sprintf(`{"ts":%d,"temp":%s}`, at.UnixMilli(), temp), 1)
+		}
+		p.openReadings("filter", "plant/timed/spark", "fields", `["temp"]`)
+		p.awaitResult("the samples of each line", `document.querySelector(".spark path:not([class])")?.getAttribute("d").split("M").slice(1).map((l) => l.split("L").length).join()`, "3,2,2")
+	})
+
 	part("live messages break too", func() {
 		openTopic("live")
 		p.shows(".topic", "Waiting for the first message")

@@ -207,4 +207,6 @@ type Trend struct {
 	Max     float64 `json:"max"`
 	// Heights has a byte for each sample, the oldest first: 0 for min and 255 for max.
 	Heights []byte `json:"heights_base64"`
+	// Breaks has the places of the samples that follow a silence, or a sample that was no number. No line leads to them.
+	Breaks []int `json:"breaks,omitempty"`
 }

@@ -14,6 +14,10 @@ const (
 	minStepUs  = uint64(250 * time.Millisecond / time.Microsecond)
 	maxStepUs  = 512 * minStepUs
 
+	// A silence is longer than so many usual pauses, or steps.
+	silentPauses, silentSteps = 10, 4
+	minSilenceUs              = uint64(10 * time.Second / time.Microsecond)
+
 	chartBytes, trendBytes, sampleBytes = 80 + 8*maxSamples, 32, 4
 )
 
@@ -26,14 +30,15 @@ type chart struct {
 	filled int // counts the trends that have numbers
 }
 
-// trend has the number at each of chart.samples, or NaN. It is relative to base, so that a large counter keeps its last
-// digits. numbers is nil until a sample has one.
+// trend has the number at each of chart.samples, or noNumber, or fault. It is relative to base, so that a large counter
+// keeps its last digits. numbers is nil until a sample has one.
 type trend struct {
 	numbers []float32
 	base    float64
 }
 
-var noNumber = float32(math.NaN())
+// A sample has noNumber if it lacks the field, and fault if that is something else than a number.
+var noNumber, fault = float32(math.NaN()), float32(math.Inf(1))
 
 // newChart begins with the one message that an entry has had.
 func newChart(e *entry) *chart {
@@ -78,16 +83,24 @@ func (c *chart) keep(n int) {
 	}
 }
 
+// has reports whether a value has had a number in a sample. It accepts a nil chart.
+func (c *chart) has(place int) bool {
+	return c != nil && place < len(c.trends) && c.trends[place].numbers != nil
+}
+
+// set takes NaN for a value that is no number.
 func (c *chart) set(place, sample int, number float64, mayGrow bool) {
-	if place >= len(c.trends) || c.trends[place].numbers == nil {
-		if !mayGrow {
+	if !c.has(place) {
+		if !mayGrow || math.IsNaN(number) {
 			return
 		}
 		c.trends = append(c.trends, make([]trend, max(place+1-len(c.trends), 0))...)
 		c.trends[place] = trend{slices.Repeat([]float32{noNumber}, maxSamples)[:len(c.samples)], number}
 		c.filled++
 	}
-	if t := &c.trends[place]; math.Abs(number-t.base) <= math.MaxFloat32 {
+	if t := &c.trends[place]; math.IsNaN(number) {
+		t.numbers[sample] = fault
+	} else if math.Abs(number-t.base) <= math.MaxFloat32 {
 		t.numbers[sample] = float32(number - t.base)
 	}
 }
@@ -152,31 +165,55 @@ func (c *chart) removeSample(at int) {
 
 // line returns the samples of a field and then its latest number, or nil if that makes no line. c may be nil.
 func (c *chart) line(f *fact) *Trend {
-	if c == nil || f.place >= len(c.trends) || c.trends[f.place].numbers == nil {
+	if !c.has(f.place) {
 		return nil
 	}
 	t := &c.trends[f.place]
-	numbers, first, last := make([]float64, 0, maxSamples+1), uint64(0), uint64(0)
+	numbers, times, breaks := make([]float64, 0, maxSamples+1), make([]uint64, 0, maxSamples+1), []int(nil)
 	for i, d := range t.numbers {
-		if !math.IsNaN(float64(d)) && c.samples[i] >= f.sinceUs {
-			if numbers, last = append(numbers, float64(d)), c.samples[i]; first == 0 {
-				first = last
-			}
+		switch {
+		case math.IsNaN(float64(d)) || c.samples[i] < f.sinceUs:
+		case d == fault:
+			breaks = append(breaks, len(numbers))
+		default:
+			numbers, times = append(numbers, float64(d)), append(times, c.samples[i])
 		}
 	}
 	latestUs := cmp.Or(f.sampleUs, f.wallUs)
-	if d := f.number - t.base; latestUs > last && math.Abs(d) <= math.MaxFloat32 {
-		numbers = append(numbers, float64(float32(d)))
+	if d := f.number - t.base; len(times) > 0 && latestUs > times[len(times)-1] && math.Abs(d) <= math.MaxFloat32 {
+		numbers, times = append(numbers, float64(float32(d))), append(times, latestUs)
 	}
 	if len(numbers) < 2 {
 		return nil
 	}
 	low, high := slices.Min(numbers), slices.Max(numbers)
-	line := &Trend{Seconds: (latestUs - min(first, latestUs)) / 1e6, Min: t.base + low, Max: t.base + high, Heights: make([]byte, len(numbers))}
+	line := &Trend{Seconds: (latestUs - min(times[0], latestUs)) / 1e6, Min: t.base + low, Max: t.base + high, Heights: make([]byte, len(numbers))}
 	for i, n := range numbers {
 		if line.Heights[i] = 128; high > low {
 			line.Heights[i] = byte(math.Round(255 * (n - low) / (high - low)))
 		}
 	}
+	breaks = slices.DeleteFunc(append(breaks, c.silences(times)...), func(i int) bool { return i == 0 || i == len(numbers) })
+	slices.Sort(breaks)
+	line.Breaks = slices.Compact(breaks)
 	return line
+}
+
+// silences returns the places of the times that end a silence. There are at least two times.
+func (c *chart) silences(times []uint64) (places []int) {
+	pauses := make([]uint64, len(times)-1)
+	for i := range pauses {
+		pauses[i] = times[i+1] - times[i]
+	}
+	usual := slices.Sorted(slices.Values(pauses))[(len(pauses)-1)/2]
+	longest := silentPauses * usual
+	if 2*usual <= 3*c.stepUs { // the samples are thinned, so the device's own pause may be far shorter
+		longest = silentSteps * c.stepUs
+	}
+	for i, pause := range pauses {
+		if pause > max(longest, minSilenceUs) {
+			places = append(places, i+1)
+		}
+	}
+	return places
 }

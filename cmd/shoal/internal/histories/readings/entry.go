@@ -332,7 +332,7 @@ func (e *entry) add(all *names, at stamp, readings []payload.Reading, mayChart b
 		if at.end >= v.end {
 			e.set(v, r, at, number, text, isIdentified)
 		}
-		if sample >= 0 && !math.IsNaN(number) {
+		if sample >= 0 {
 			c.set(i, sample, number, mayChart)
 		}
 	}

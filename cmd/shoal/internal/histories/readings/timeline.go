@@ -152,7 +152,7 @@ func (e *entry) addSamples(x *index, at stamp, readings []payload.Reading, mayCh
 		if s.all, s.hasText = s.all.with(number), s.hasText || math.IsNaN(number); !r.IsEarlier || s.newest == nil {
 			s.newestUs, s.newest = us, r
 		}
-		if x.samples[v.name.text] = s; c != nil && us != 0 && !math.IsNaN(number) {
+		if x.samples[v.name.text] = s; c != nil && us != 0 && (!math.IsNaN(number) || c.has(i)) {
 			if sample := c.sampleAt(us); sample >= 0 {
 				c.set(i, sample, number, mayChart)
 			}

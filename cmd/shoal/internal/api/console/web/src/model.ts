@@ -1021,6 +1021,7 @@ export interface ReadingTrend {
   min: number;
   max: number;
   heights_base64: string;
+  breaks?: number[];
 }
 export interface ReadingsView {
   link: string;

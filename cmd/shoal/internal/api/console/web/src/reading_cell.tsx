@@ -99,9 +99,14 @@ export function Cell({ value: v, row, column, link, isChosen }: { value: Reading
 function Sparkline({ trend }: { trend?: ReadingTrend }): VNode {
   const heights = fromBase64(trend?.heights_base64);
   const points = Array.from(heights, (h, i) => `${(100 * i / (heights.length - 1)).toFixed(1)},${255 - h}`);
+  const starts = [0, ...trend?.breaks ?? []];
+  const runs = starts.map((start, n) => points.slice(start, starts[n + 1]));
+  const ground = (point = ""): string => point.replace(/,.*/, ",290");
+  const area = runs.map((run) => `M${ground(run[0])}L${run.join("L")}L${ground(run.at(-1))}Z`).join("");
+  const line = runs.map((run) => `M${run.join("L")}h0`).join(""); // h0 makes a dot of a single sample
   return (
     <svg class="spark" viewBox="0 0 100 255" preserveAspectRatio="none" aria-hidden="true">
-      {trend && <><path class="area" d={`M0,290L${points.join("L")}L100,290Z`} /><path d={`M${points.join("L")}`} /><path class="end" d={`M${points.at(-1)}h0`} /></>}
+      {trend && <><path class="area" d={area} /><path d={line} /><path class="end" d={`M${points.at(-1)}h0`} /></>}
     </svg>
   );
 }
