@@ -41,7 +41,7 @@ var readingSeries = []string{
 func checkReadings(n *node) {
 	n.t.Helper()
 	awaitSeries(n, "stored/readings/%23", readingSeries)
-	n.ownShoal("readings", "stored/readings/#", "--min=temp=85", "--max=flow=2.5")
+	n.ownShoal("readings", "stored/readings/#", "--min=temp=85", "--max=flow=2.5", "--window=0s")
 }
 
 func awaitSeries(n *node, query string, want []string) {

@@ -52,6 +52,9 @@ printed ^OK:
 
 #: refused # says PROBLEM
 
+#: refused # says worst 95
+printed 'worst 95'
+
 #: refused --only-problems
 
 #: interrupt mosquitto_sub

@@ -31,3 +31,4 @@ printed '^retained messages +1$'
 
 #: after --force --wait
 printed 'All running nodes have wiped'
+publish devices/sensor-2/state online
