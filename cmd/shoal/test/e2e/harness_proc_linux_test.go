@@ -16,3 +16,11 @@ func rssBytes(t testing.TB, pid int) int64 {
 	}
 	return resident * int64(os.Getpagesize())
 }
+
+// commandRSS is rssBytes for a process that may have ended. The peak in its resource usage would be that of the test, which forked it.
+func commandRSS(pid int) int64 {
+	var size, resident int64
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	fmt.Sscan(string(b), &size, &resident)
+	return resident * int64(os.Getpagesize())
+}

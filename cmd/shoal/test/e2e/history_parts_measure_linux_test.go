@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os/exec"
-	"syscall"
 	"testing"
 	"time"
 
@@ -34,7 +33,9 @@ func BenchmarkMeasureHistoryParts(b *testing.B) {
 				cmd, out := exec.Command(program, append(args, "--http-addr="+n.http)...), new(lineCounter)
 				cmd.Stdout = out
 				began, before, first, resident, done := time.Now(), c.processorTime(), sent, int64(0), make(chan error)
-				go func() { done <- cmd.Run() }()
+				var inCommand int64
+				must(b, cmd.Start())
+				go func() { done <- cmd.Wait() }()
 				for ticks := time.Tick(10 * time.Millisecond); ; {
 					select {
 					case err := <-done:
@@ -42,13 +43,14 @@ func BenchmarkMeasureHistoryParts(b *testing.B) {
 						use := cmd.ProcessState
 						b.Logf("%s: %v; processor time %v in the nodes and %v in the command; at most %d MiB resident in a node, and %d in the command", name,
 							time.Since(began).Round(time.Millisecond), c.processorTime()-before, (use.UserTime() + use.SystemTime()).Round(time.Millisecond),
-							resident>>20, use.SysUsage().(*syscall.Rusage).Maxrss>>10)
+							resident>>20, inCommand>>20)
 						return out
 					case <-ticks:
 					}
 					for ; sent < first+int(time.Since(began).Milliseconds()); sent++ {
 						must(b, sensor.Publish(b.Context(), &packet.Publish{Topic: []byte("live"), QoS: 1, Payload: reading(r, sent)}))
 					}
+					inCommand = max(inCommand, commandRSS(cmd.Process.Pid))
 					for _, x := range c.nodes {
 						resident = max(resident, rssBytes(b, x.pid()))
 					}
