@@ -78,6 +78,8 @@ func (c testCluster) Ask(_ context.Context, node string, p Part) (Answer, error)
 	if h.index == nil {
 		return Answer{}, errors.New("it is down")
 	}
+	h.index.turn <- struct{}{} // as a node does: a query may ask one history for several parts at once
+	defer func() { <-h.index.turn }()
 	err := h.index.catchUp(h.info(), &p, roundTime, h.scan)
 	return h.index.list(&p, time.Now(), true), err
 }

@@ -84,6 +84,11 @@ await fails says '^worker ' shoal client list
 #: before shoal queue show
 shoal pub -u sensor-1 -P "${secret:?}" -q 1 -t devices/sensor-1/count -m 1
 
+#: refused # only counts them, and exits with 2
+
+#: after # --since and --until limit it to a time
+shoal pub -u sensor-1 -P "${secret:?}" -q 1 -t devices/sensor-1/count -m 1
+
 #: refused shoal queue skip
 
 #: before shoal client forget
