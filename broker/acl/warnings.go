@@ -3,12 +3,12 @@ package acl
 import (
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/shoalmq/shoal/broker/internal/textfile"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
@@ -131,9 +131,9 @@ func (r *rule) eachDoubt(on *Surroundings, f func(where string, d doubt)) {
 
 var (
 	// foreignPlaceholder matches the placeholders of other brokers and of templates.
-	foreignPlaceholder = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|%[UC]|(?i:[{<$%](user_?(name)?|client_?id)[}>%]?)`)
-	clientPlaceholder  = regexp.MustCompile(`%[uc]`)
-	claimPlaceholder   = regexp.MustCompile(`%\{[^}]*\}`)
+	foreignPlaceholder = lazyregexp.New(`\$\{[^}]*\}|\{\{[^}]*\}\}|%[UC]|(?i:[{<$%](user_?(name)?|client_?id)[}>%]?)`)
+	clientPlaceholder  = lazyregexp.New(`%[uc]`)
+	claimPlaceholder   = lazyregexp.New(`%\{[^}]*\}`)
 )
 
 // textDoubt says what is suspicious in a filter or a name.

@@ -10,17 +10,17 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 const formType = "application/x-www-form-urlencoded"
 
 // placeholder matches ${name}, which stands for a fact about the client, as in EMQX.
-var placeholder = regexp.MustCompile(`\$\{[^}]*\}`)
+var placeholder = lazyregexp.New(`\$\{[^}]*\}`)
 
 // placeholderValues returns the values of the placeholders in requests.
 func placeholderValues(c *access.Credentials) map[string]string {

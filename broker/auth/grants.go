@@ -4,10 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
@@ -170,7 +170,7 @@ func grantPlaceholderValues(c *access.Credentials, who *access.Identity, attribu
 	return names
 }
 
-var grantPlaceholder = regexp.MustCompile(`%[cu]|` + placeholder.String())
+var grantPlaceholder = lazyregexp.New(`%[cu]|` + placeholder.String())
 
 // expandPlaceholders replaces the placeholders of a filter with names. It refuses a name with a wildcard or
 // separator, because the filter would match more topics. An unknown placeholder stays as it is,

@@ -8,11 +8,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/internal/textfile"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // UserFile is a password file for editing. Lines that are not edited keep their bytes, also comments
@@ -27,7 +27,7 @@ type UserFile struct {
 type userLine struct{ text, raw, eol string }
 
 // rawLine matches a line and its end, as textfile counts lines.
-var rawLine = regexp.MustCompile(`([^\r\n]*)(\r\r\n|\r\n|\r|\n|$)`)
+var rawLine = lazyregexp.New(`([^\r\n]*)(\r\r\n|\r\n|\r|\n|$)`)
 
 // User is a user in a UserFile.
 type User struct {

@@ -6,9 +6,10 @@ package times
 import (
 	"errors"
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // ErrForm is the error of a text for which it is enough to say what is wanted. Other errors have a reason.
@@ -38,7 +39,7 @@ func unitOf(name string) (time.Duration, error) {
 	return 0, ErrForm
 }
 
-var amount = regexp.MustCompile(`^(\.?\d[\d.,]*)[\s\pZ]*(\pL+)[\s\pZ]*`)
+var amount = lazyregexp.New(`^(\.?\d[\d.,]*)[\s\pZ]*(\pL+)[\s\pZ]*`)
 
 // Duration reads a length of time: 90s, 1.5h, 1d12h, 2 weeks, 1y. A day has 24 hours, and a year 365 days. Only 0 needs
 // no unit.

@@ -4,17 +4,18 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 var (
 	// dayAndClock has a day, which may be empty, a time of day and a zone. Go prints an abbreviation behind an offset.
-	dayAndClock = regexp.MustCompile(`^(.*?)(?:^|T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:([+-]\d\d(?::?\d\d)?)(?: \S+)?|([A-Z]{1,5}))?$`)
+	dayAndClock = lazyregexp.New(`^(.*?)(?:^|T|,? )(\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?) ?(?:([+-]\d\d(?::?\d\d)?)(?: \S+)?|([A-Z]{1,5}))?$`)
 	// sinceEpoch has seconds, milliseconds or microseconds since 1970. A shorter number is more likely a mistake.
-	sinceEpoch = regexp.MustCompile(`^(\d{10})(?:(\d{3}|\d{6})|\.(\d{1,9}))?$`)
+	sinceEpoch = lazyregexp.New(`^(\d{10})(?:(\d{3}|\d{6})|\.(\d{1,9}))?$`)
 )
 
 // Parse reads a point in time: an age (2h, -2h, 2 hours ago), a day (2026-12-24, 24 Dec 2026, yesterday), a time of day

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"net"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // podName matches the DNS name of a StatefulSet's pod, and captures that of its Service.
-var podName = regexp.MustCompile(`^[^.]+-\d+\.([^.]+\.[^.]+\.svc)(\.|$)`)
+var podName = lazyregexp.New(`^[^.]+-\d+\.([^.]+\.[^.]+\.svc)(\.|$)`)
 
 // SiblingNames returns the Config.Names that admit the pods of one Kubernetes Service, if host is the name of
 // such a pod. Otherwise it returns nil.

@@ -19,6 +19,9 @@ import (
 
 const module = "github.com/shoalmq/shoal/"
 
+// anywhere is the package that every floor may import, as it may import regexp.
+const anywhere = "broker/lazyregexp"
+
 // floor says what the packages whose path begins with prefix may import: of
 // this module only what begins with one of ours (and themselves), of others
 // nothing that begins with one of not. Their tests may also import tests: a test
@@ -44,6 +47,7 @@ var floors = []floor{
 	{prefix: "broker/session", ours: []string{"broker/packet", "broker/topic", "proto"}, not: []string{"net", "log", "sync"}},
 	{prefix: "storage", ours: []string{"proto"}, not: []string{"net", "google.golang.org/grpc", "github.com/hashicorp/memberlist"}},
 	{prefix: "broker/lockorder", not: []string{"net", "time", "log", "google.golang.org"}},
+	{prefix: anywhere, not: []string{"net", "time", "log", "google.golang.org"}},
 	{prefix: "broker/tokenbucket", not: []string{"net", "log", "sync"}},
 	{prefix: "broker/transport", ours: []string{"broker/internal/payloads", "broker/lockorder"}, not: []string{"log", "google.golang.org"}},
 	{prefix: "broker/internal/payloads", not: []string{"net", "time", "log", "google.golang.org"}},
@@ -270,8 +274,9 @@ func (p *listed) check() (problems []string) {
 	if f.prefix == "" || f.prefix == shoalDir && name != shoalDir && !forTests(name) {
 		return []string{name + " is on no floor: give it one in floors_test.go"}
 	}
+	f.ours = append(slices.Clone(f.ours), anywhere)
 	if name != shoalDir { // main has not all that lies below it
-		f.ours = append(slices.Clone(f.ours), f.prefix)
+		f.ours = append(f.ours, f.prefix)
 	}
 	isBound := !forTests(name) || name == f.prefix // a package for tests is free unless it has its own floor
 	for _, never := range f.never {
@@ -374,7 +379,7 @@ func isPure(name string) bool {
 	if g := groupOf(name); g != nil {
 		return g.name == "state" && !forTests(name)
 	}
-	return slices.Contains(pureBroker, name) || name == "proto"
+	return slices.Contains(pureBroker, name) || name == "proto" || name == anywhere
 }
 
 // pureBroker are the state machines of broker, session and delivery, and what they import.

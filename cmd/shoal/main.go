@@ -49,7 +49,7 @@ func runAgent() int {
 
 // run executes the command of this process and returns the exit code.
 func run(args []string) int {
-	root := rootCommand()
+	root := rootCommandFor(args)
 	disableNodeCommands(root, runtime.GOOS)
 	cmd, _, err := root.Find(args)
 	service, dev := err == nil && isService(cmd), err == nil && cmd.Name() == "dev"
@@ -126,13 +126,38 @@ func awaitSecondSignal(signals <-chan os.Signal, atFirst func()) {
 	}
 }
 
-func rootCommand() *cobra.Command {
-	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", pubsub.Commands(), operate.Commands(nodecmd.ClusterCommands()...), []*cobra.Command{
-		nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(), kube.SecretsCommand(), kube.ApplyCommand(),
-		kube.WithUpgradeCheck(versionCommand(), nodecmd.ConfigErrors), nodecmd.Completion(), nodecmd.ManPages(),
-	})
+// rootCommand returns the tree of all commands.
+func rootCommand() *cobra.Command { return rootCommandFor(nil) }
+
+// rootCommandFor returns a tree that can execute a command line. Defining all flags would take a seventh of a short
+// command's CPU time, so it adds one family after the other, until it has the command that args begin with.
+func rootCommandFor(args []string) *cobra.Command {
+	isWanted := func(cmd *cobra.Command) bool { return len(args) > 0 && cmd.Name() == args[0] }
+	var commands []*cobra.Command
+	for _, family := range commandFamilies {
+		if commands = append(commands, family()...); slices.ContainsFunc(commands, isWanted) {
+			break
+		}
+	}
+	root := cli.Root("A clustered MQTT broker that acknowledges only what a majority has stored", commands)
 	groupCommands(root)
 	return root
+}
+
+// commandFamilies make the commands of the top level. Those that scripts call often come first. A command that reads
+// the whole tree, such as completion, belongs in the last family.
+var commandFamilies = []func() []*cobra.Command{
+	func() []*cobra.Command {
+		return []*cobra.Command{kube.WithUpgradeCheck(versionCommand(), nodecmd.ConfigErrors)}
+	},
+	pubsub.Commands,
+	func() []*cobra.Command { return operate.Commands(nodecmd.ClusterCommands()...) },
+	func() []*cobra.Command {
+		return []*cobra.Command{
+			nodecmd.Init(), nodecmd.Serve(), nodecmd.Dev(), nodecmd.Config(), nodecmd.User(), nodecmd.FencingAgent(),
+			kube.SecretsCommand(), kube.ApplyCommand(), nodecmd.Completion(), nodecmd.ManPages(),
+		}
+	},
 }
 
 // isService reports whether a command runs under a service manager, which starts it again if it fails.

@@ -81,7 +81,7 @@ const (
 	numberBytes  = 16
 )
 
-var zeros = make([]byte, 64<<10)
+var zeros [64 << 10]byte
 
 var errNoSegment = errors.New("missing")
 

@@ -210,7 +210,7 @@ func TestHeadOfEarlierRelease(t *testing.T) {
 		must(t, l.Close())
 
 		l.open(t)
-		_, err = l.f.WriteAt(zeros, lastCommit)
+		_, err = l.f.WriteAt(zeros[:], lastCommit)
 		must(t, err)
 		must(t, l.f.Close())
 		var bad *BadDiskError

@@ -3,9 +3,10 @@ package textfile
 import (
 	"errors"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // Errors reach logs, and through health everybody with the role view. So a parser quotes no text that it does not
@@ -14,14 +15,14 @@ import (
 const hidden = "(hidden: it may be a secret)"
 
 var (
-	pemBlock    = regexp.MustCompile(`(?s)-----BEGIN (?:.*?-----END [A-Z0-9 ]*-----|[^":]*)`)
-	urlLogin    = regexp.MustCompile(`\w://?[^\s"]*@`) // a path is cleaned, which leaves one slash
-	urlQuery    = regexp.MustCompile(`(\w:/[^\s"?]*\?)[^\s"]*[^\s":]`)
-	anyWord     = regexp.MustCompile(`[^\s"':,()]+`)
-	longRun     = regexp.MustCompile(`[A-Za-z0-9+]{12,}`)
-	digitInWord = regexp.MustCompile(`[A-Za-z][0-9]+[A-Za-z]`)
+	pemBlock    = lazyregexp.New(`(?s)-----BEGIN (?:.*?-----END [A-Z0-9 ]*-----|[^":]*)`)
+	urlLogin    = lazyregexp.New(`\w://?[^\s"]*@`) // a path is cleaned, which leaves one slash
+	urlQuery    = lazyregexp.New(`(\w:/[^\s"?]*\?)[^\s"]*[^\s":]`)
+	anyWord     = lazyregexp.New(`[^\s"':,()]+`)
+	longRun     = lazyregexp.New(`[A-Za-z0-9+]{12,}`)
+	digitInWord = lazyregexp.New(`[A-Za-z][0-9]+[A-Za-z]`)
 	// encodedKey matches base64, base32 and a UUID.
-	encodedKey = regexp.MustCompile(`[A-Za-z0-9+/]{22,}=|[A-Z2-7]{24}|(-[0-9a-fA-F]{4}){4}`)
+	encodedKey = lazyregexp.New(`[A-Za-z0-9+/]{22,}=|[A-Z2-7]{24}|(-[0-9a-fA-F]{4}){4}`)
 )
 
 // HideSecrets returns err without what looks like a key, a token, or the login or query of a URL. People paste these

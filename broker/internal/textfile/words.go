@@ -2,8 +2,9 @@ package textfile
 
 import (
 	"math/big"
-	"regexp"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // ParseBool reads true, yes, on or 1, and their opposites and initials, in any case.
@@ -19,8 +20,8 @@ func ParseBool(text string) (value, ok bool) {
 
 var (
 	// The exponent is short, so that no text takes long to read.
-	decimal  = regexp.MustCompile(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d{1,3})?$`)
-	prefixed = regexp.MustCompile(`^[+-]?0([xX][0-9a-fA-F]+|[oO][0-7]+|[bB][01]+)$`)
+	decimal  = lazyregexp.New(`^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d{1,3})?$`)
+	prefixed = lazyregexp.New(`^[+-]?0([xX][0-9a-fA-F]+|[oO][0-7]+|[bB][01]+)$`)
 )
 
 // maxNumberBytes is more than any number needs.

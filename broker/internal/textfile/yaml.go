@@ -6,13 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"sort"
 	"strings"
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // ParseYAML returns the root of the one document in text, or nil if it has none. Its errors name
@@ -53,18 +54,18 @@ func ParseYAMLValue(text []byte) (*yaml.Node, error) {
 
 // errorHints describe lines that the parser refuses without saying why.
 var errorHints = []struct {
-	line *regexp.Regexp
+	line *lazyregexp.Regexp
 	is   string
 }{
-	{regexp.MustCompile(`^( *| *- *)\t\s*\S`), "is indented with a tab; YAML wants spaces"},
-	{regexp.MustCompile("^```"), "is a code fence of Markdown; remove it"},
-	{regexp.MustCompile(`^(<<<<<<<|>>>>>>>) `), "marks a conflict of a merge"},
-	{regexp.MustCompile(`"[A-Za-z]:\\[^\\]`), "has a backslash in double quotes, where it begins an escape; use single quotes"},
-	{regexp.MustCompile(`^[^"']*(: |- )\[?([%@]|\*([^\w]|$)|\[[\da-f:]*\]:)`), "has a value that begins with %, @, * or [; put it in quotes"},
+	{lazyregexp.New(`^( *| *- *)\t\s*\S`), "is indented with a tab; YAML wants spaces"},
+	{lazyregexp.New("^```"), "is a code fence of Markdown; remove it"},
+	{lazyregexp.New(`^(<<<<<<<|>>>>>>>) `), "marks a conflict of a merge"},
+	{lazyregexp.New(`"[A-Za-z]:\\[^\\]`), "has a backslash in double quotes, where it begins an escape; use single quotes"},
+	{lazyregexp.New(`^[^"']*(: |- )\[?([%@]|\*([^\w]|$)|\[[\da-f:]*\]:)`), "has a value that begins with %, @, * or [; put it in quotes"},
 }
 
 // unknownAnchor matches the only error of the parser that quotes the text. A password may begin with *.
-var unknownAnchor = regexp.MustCompile(`unknown anchor '(.*)' referenced`)
+var unknownAnchor = lazyregexp.New(`unknown anchor '(.*)' referenced`)
 
 // withHint replaces or completes an error of the parser, which often has the wrong line.
 func withHint(err error, text []byte) error {
@@ -91,7 +92,7 @@ func withHint(err error, text []byte) error {
 }
 
 // misplaced matches the errors for a line with a wrong indentation. They name the line at which its list or mapping begins.
-var misplaced = regexp.MustCompile(`^yaml: (?:line \d+: )?(did not find expected (?:key|'-' indicator))$`)
+var misplaced = lazyregexp.New(`^yaml: (?:line \d+: )?(did not find expected (?:key|'-' indicator))$`)
 
 // maxSearchedBytes bounds the texts that withMisplacedLine parses, some twenty times.
 const maxSearchedBytes = 1 << 20
@@ -115,7 +116,7 @@ func withMisplacedLine(err error, text []byte) error {
 
 // lookalikeSyntax matches values that YAML reads as text, but that people read as quotes, a key, a
 // list item or a comment.
-var lookalikeSyntax = regexp.MustCompile(`^[‘’‚“”„]|^[–—][\s\pZ]|(^-|:)[\x{a0}\x{2000}-\x{200a}\x{202f}]|[\x{a0}\x{202f}]#`)
+var lookalikeSyntax = lazyregexp.New(`^[‘’‚“”„]|^[–—][\s\pZ]|(^-|:)[\x{a0}\x{2000}-\x{200a}\x{202f}]|[\x{a0}\x{202f}]#`)
 
 func checkLookalikes(n *yaml.Node) error {
 	if _, rest, has := strings.Cut(n.Value, "#"); has && strings.ContainsRune(rest, utf8.RuneError) { // see DecodeCommented

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -32,7 +33,7 @@ type Kind[T, F any] struct {
 // otherwise an entry with two kinds could look like one with a single kind. It is
 // immutable.
 type Kinds[T, F any] struct {
-	rows []Kind[T, F] // by the index of their field in T's descriptor
+	rows func() []Kind[T, F] // by the index of their field in T's descriptor
 }
 
 // union is a message whose fields are all messages. "make proto" generates its method.
@@ -42,9 +43,14 @@ type union interface {
 }
 
 // NewKinds makes a table from the rows of the kinds that this group accepts, in any order.
-// NewKinds adds a row without Check for each other field of T. It panics if a row names no
-// field, if two name the same, or if a field is not a message.
+// The table is built at its first use, so that only a node decodes the descriptor of T.
 func NewKinds[T, F any](rows ...Kind[T, F]) Kinds[T, F] {
+	return Kinds[T, F]{sync.OnceValue(func() []Kind[T, F] { return byField(rows) })}
+}
+
+// byField puts the rows in the order of T's fields, and adds a row without Check for each other
+// field. It panics if a row names no field, if two name the same, or if a field is not a message.
+func byField[T, F any](rows []Kind[T, F]) []Kind[T, F] {
 	m, ok := any(new(T)).(union)
 	if !ok {
 		panic(fmt.Sprintf("stream: a field of %T is not a message", new(T)))
@@ -61,7 +67,7 @@ func NewKinds[T, F any](rows ...Kind[T, F]) Kinds[T, F] {
 	for i := range table {
 		table[i].Name = string(fields.Get(i).Name())
 	}
-	return Kinds[T, F]{table}
+	return table
 }
 
 // Of returns the row of the one field that is set in m. It returns an error if no field or
@@ -71,9 +77,10 @@ func (kinds Kinds[T, F]) Of(m *T) (*Kind[T, F], error) {
 	if present == 0 {
 		return nil, errNoKind
 	}
-	k := &kinds.rows[bits.TrailingZeros64(present)]
+	rows := kinds.rows()
+	k := &rows[bits.TrailingZeros64(present)]
 	if others := present & (present - 1); others != 0 {
-		return nil, fmt.Errorf("%s and %s: %w", k.Name, kinds.rows[bits.TrailingZeros64(others)].Name, errTwoKinds)
+		return nil, fmt.Errorf("%s and %s: %w", k.Name, rows[bits.TrailingZeros64(others)].Name, errTwoKinds)
 	}
 	if k.Check == nil {
 		return nil, fmt.Errorf("%s: %w", k.Name, ErrNotHere)
@@ -87,5 +94,5 @@ func (kinds Kinds[T, F]) Apply(m *T) F {
 	if present == 0 {
 		panic("stream: a message is applied that was not checked")
 	}
-	return kinds.rows[bits.TrailingZeros64(present)].Apply
+	return kinds.rows()[bits.TrailingZeros64(present)].Apply
 }

@@ -43,9 +43,9 @@ func TestKinds(t *testing.T) {
 // TestWrongRows: a table with two rows for a field, or with a row for none, is not made.
 func TestWrongRows(t *testing.T) {
 	for want, make := range map[string]func(){
-		"twice":            func() { NewKinds(pickKind{Name: "pick"}, pickKind{Name: "target"}, pickKind{Name: "pick"}) },
-		"no field":         func() { NewKinds(pickKind{Name: "pick"}, pickKind{Name: "target"}, pickKind{Name: "other"}) },
-		"is not a message": func() { NewKinds(answerKind{Name: "route"}, answerKind{Name: "existed"}) },
+		"twice":            func() { NewKinds(pickKind{Name: "pick"}, pickKind{Name: "target"}, pickKind{Name: "pick"}).rows() },
+		"no field":         func() { NewKinds(pickKind{Name: "pick"}, pickKind{Name: "target"}, pickKind{Name: "other"}).rows() },
+		"is not a message": func() { NewKinds(answerKind{Name: "route"}, answerKind{Name: "existed"}).rows() },
 	} {
 		func() {
 			defer func() {

@@ -3,13 +3,13 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -31,8 +31,8 @@ func flagError(cmd *cobra.Command, err error) error {
 }
 
 var (
-	unexpectedArg = regexp.MustCompile(`^unknown command .* for |^accepts (?:at most )?(\d+) arg\(s\), received (\d+)$`)
-	missingArg    = regexp.MustCompile(`^requires at least \d+ arg\(s\), only received \d+$`)
+	unexpectedArg = lazyregexp.New(`^unknown command .* for |^accepts (?:at most )?(\d+) arg\(s\), received (\d+)$`)
+	missingArg    = lazyregexp.New(`^requires at least \d+ arg\(s\), only received \d+$`)
 )
 
 // argsError says in plain words which argument is unexpected or missing. Errors that do not come

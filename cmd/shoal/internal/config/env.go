@@ -2,9 +2,10 @@ package config
 
 import (
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 const envPrefix = "SHOAL_"
@@ -13,7 +14,7 @@ const envPrefix = "SHOAL_"
 // names in the first pattern for a Service called shoal or shoal-x. SHOAL_CHAOS belongs to our
 // tests, and SHOAL_API_… and SHOAL_BROKER… to commands that connect to a node. The pattern matches name
 // and value, because Kubernetes sets SHOAL_X_PORT to a URL; a number there is a user's mistake.
-var foreignEnv = regexp.MustCompile(`^\w+_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)=|^\w+_PORT=\w+://|^SHOAL_(CHAOS|BROKER(_CA)?|API_(ADDR|CA|TOKEN_FILE))=`)
+var foreignEnv = lazyregexp.New(`^\w+_(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)=|^\w+_PORT=\w+://|^SHOAL_(CHAOS|BROKER(_CA)?|API_(ADDR|CA|TOKEN_FILE))=`)
 
 // EnvName returns the environment variable of a key: SHOAL_NODE_ID for node-id. A dot, which
 // would separate a section from its key, becomes a double underscore.

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -57,7 +57,7 @@ func parseMessageExpiry(c *Config, v string) error {
 }
 
 // gluedItems matches the end of an item that no comma follows.
-var gluedItems = regexp.MustCompile(`=\s*\d[\w.]*[a-z][\s;]`)
+var gluedItems = lazyregexp.New(`=\s*\d[\w.]*[a-z][\s;]`)
 
 // checkExpiryFilter also refuses valid filters that are surely mistakes, because they would silently match nothing.
 func checkExpiryFilter(filter string) error {

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -37,7 +37,7 @@ var unsupportedKeys = map[string]string{
 	"log-dest": "the node logs to standard error", "log-file": "the node logs to standard error",
 }
 
-var wordStart = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+var wordStart = lazyregexp.New(`([a-z0-9])([A-Z])`)
 
 // normalizeKey writes a name as our keys are written: log_level, logLevel and log.level become log-level.
 func normalizeKey(name string) string {
@@ -213,7 +213,7 @@ func UnknownKey(where, name string, known []string) error {
 }
 
 // keyShape matches words as people write keys.
-var keyShape = regexp.MustCompile(`^[A-Z_-]{1,24}$|^([A-Z]?[a-z]+|[ ._<-]|[^\x00-\x7f])*$`)
+var keyShape = lazyregexp.New(`^[A-Z_-]{1,24}$|^([A-Z]?[a-z]+|[ ._<-]|[^\x00-\x7f])*$`)
 
 // unknownKeyError quotes only what looks like a key. Other text may be a secret, as in {password:hunter2}.
 func unknownKeyError(where, name, hint string) error {
@@ -224,9 +224,9 @@ func unknownKeyError(where, name, hint string) error {
 }
 
 var (
-	mosquittoLine     = regexp.MustCompile(`(?m)^(listener|port|allow_anonymous|persistence|password_file|acl_file|log_dest|include_dir|per_listener_settings)[ \t]+[^\s:=]`)
-	assignment        = regexp.MustCompile(`(?m)^[\w.-]+ *=`)
-	colonWithoutSpace = regexp.MustCompile(`(?m)^ *[a-z-]+:[^\s]`)
+	mosquittoLine     = lazyregexp.New(`(?m)^(listener|port|allow_anonymous|persistence|password_file|acl_file|log_dest|include_dir|per_listener_settings)[ \t]+[^\s:=]`)
+	assignment        = lazyregexp.New(`(?m)^[\w.-]+ *=`)
+	colonWithoutSpace = lazyregexp.New(`(?m)^ *[a-z-]+:[^\s]`)
 )
 
 // formatHint guesses the format of a file that is not a YAML mapping. It returns the end of an error.

@@ -6,8 +6,9 @@ import (
 	"maps"
 	"net"
 	"net/url"
-	"regexp"
 	"slices"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // HTTPJWT lets the API and the console accept the tokens of a company login.
@@ -45,9 +46,9 @@ func (j *HTTPJWT) HasPlainURL() bool {
 }
 
 var (
-	headerName = regexp.MustCompile(`^[A-Za-z0-9_-]*$`)
+	headerName = lazyregexp.New(`^[A-Za-z0-9_-]*$`)
 	// localPath matches no URL of another host, which the console may not fetch.
-	localPath = regexp.MustCompile(`^/[A-Za-z0-9._~-][!-~]*$`)
+	localPath = lazyregexp.New(`^/[A-Za-z0-9._~-][!-~]*$`)
 )
 
 // check checks all but the keys. j may be nil.

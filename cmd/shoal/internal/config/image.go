@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/storage"
 )
 
@@ -21,7 +21,7 @@ const (
 var hostname = os.Hostname
 
 // generatedHostName matches the name that Docker and Podman give a container without --hostname.
-var generatedHostName = regexp.MustCompile(`^[0-9a-f]{12}$`)
+var generatedHostName = lazyregexp.New(`^[0-9a-f]{12}$`)
 
 // defaultFile returns the image's configuration file, or "" if there is none: a directory that is
 // mounted for certificates may hide it.

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // WriteYAML prints the effective configuration as a YAML file that Load can read. A comment
@@ -64,4 +65,4 @@ func redacted(values map[string]string) map[string]string {
 	return values
 }
 
-var urlQuery = regexp.MustCompile(`(?i)(https?://[^\s?]*)\?\S*`)
+var urlQuery = lazyregexp.New(`(?i)(https?://[^\s?]*)\?\S*`)

@@ -2,10 +2,11 @@ package config
 
 import (
 	"errors"
-	"regexp"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
-var readingsView = regexp.MustCompile(`^$|^(.*#/readings\?)?[a-z_]+=`)
+var readingsView = lazyregexp.New(`^$|^(.*#/readings\?)?[a-z_]+=`)
 
 // checkReadingsView checks only the form. The page says what is wrong with a parameter, as it does for any link.
 func checkReadingsView(link string) error {

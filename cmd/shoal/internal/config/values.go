@@ -7,11 +7,11 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -277,7 +277,7 @@ func checkJoinTarget(v string) error {
 
 // A node id is part of raft's server id (node/disk) and of the gossip name
 // (node@random), and often a DNS name.
-var nodeIDPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
+var nodeIDPattern = lazyregexp.New(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,126}[A-Za-z0-9])?$`)
 
 func checkNodeID(v string) error {
 	if !nodeIDPattern.MatchString(v) {
@@ -286,7 +286,7 @@ func checkNodeID(v string) error {
 	return nil
 }
 
-var hostPattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?\.?$`)
+var hostPattern = lazyregexp.New(`^[A-Za-z0-9]([A-Za-z0-9._-]{0,251}[A-Za-z0-9])?\.?$`)
 
 func checkHostName(v string) error {
 	if net.ParseIP(v) != nil || hostPattern.MatchString(v) {

@@ -3,12 +3,12 @@ package config
 import (
 	"fmt"
 	"net"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -16,7 +16,7 @@ import (
 func (c *Config) File() string { return c.file }
 
 // unexpanded matches what a shell or a template would have replaced.
-var unexpanded = regexp.MustCompile(`\$\{[^}]*\}|\{\{[^}]*\}\}|^~/|^\$[A-Z_]+`)
+var unexpanded = lazyregexp.New(`\$\{[^}]*\}|\{\{[^}]*\}\}|^~/|^\$[A-Z_]+`)
 
 // Warnings returns the values that are valid but probably not meant, and the values that have no effect.
 func (c *Config) Warnings() (all []string) {
@@ -74,7 +74,7 @@ func (s *section) findUnexpanded(c *Config) string {
 }
 
 // withPlaceholders matches the keys in which Shoal replaces ${...}, and refuses a name that it does not know.
-var withPlaceholders = regexp.MustCompile(`^connectors\.(kafka\.(topic$|record-)|postgres\.columns\.|http\.(line|fields)\.)|authentication\.http\.(authorization\.)?(url$|body\.)`)
+var withPlaceholders = lazyregexp.New(`^connectors\.(kafka\.(topic$|record-)|postgres\.columns\.|http\.(line|fields)\.)|authentication\.http\.(authorization\.)?(url$|body\.)`)
 
 func findUnexpanded(n *yaml.Node, path string) string {
 	for i, child := range n.Content {

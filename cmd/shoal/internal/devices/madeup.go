@@ -1,16 +1,15 @@
 package devices
 
 import (
-	"regexp"
-
 	"github.com/shoalmq/shoal/broker"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // These match the random Client Identifiers that programs choose for each run: shoal pub and sub; and Mosquitto's clients,
 // MQTT.js, MQTTX and Paho for Java.
 var (
-	ownToolID   = regexp.MustCompile(`^shoal-[a-z2-7]{12}$`)
-	otherToolID = regexp.MustCompile(`^(mosq-[0-9A-Za-z]{18}|auto-[0-9A-F-]{36}|mqtt(js|x)_[0-9a-f]{8}|paho[0-9]{12,19})$`)
+	ownToolID   = lazyregexp.New(`^shoal-[a-z2-7]{12}$`)
+	otherToolID = lazyregexp.New(`^(mosq-[0-9A-Za-z]{18}|auto-[0-9A-F-]{36}|mqtt(js|x)_[0-9a-f]{8}|paho[0-9]{12,19})$`)
 )
 
 // isMadeUp reports whether a client will not use its identifier again. Whoever has a persistent session means to, except

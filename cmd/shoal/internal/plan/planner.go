@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
@@ -36,7 +36,7 @@ func changedMeanwhile(c *types.Change) error {
 	return Conflictf("somebody has changed %s %q since the plan was made: look at a new plan, and apply again", c.Kind, c.Name)
 }
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var namePattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // CheckName checks the name of an apply.
 func CheckName(name string) error {

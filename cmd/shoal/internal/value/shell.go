@@ -2,13 +2,14 @@ package value
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
-var plainShellWord = regexp.MustCompile(`^[\w./][\w./:,+-]*$`)
+var plainShellWord = lazyregexp.New(`^[\w./][\w./:,+-]*$`)
 
 // ShellWord quotes a text, if need be, so that any POSIX shell reads it as one word.
 func ShellWord(s string) string {

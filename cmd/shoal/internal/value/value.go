@@ -10,11 +10,11 @@ import (
 	"fmt"
 	"math"
 	"math/big"
-	"regexp"
 	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/times"
 )
 
@@ -77,9 +77,9 @@ func Word(text string, words ...string) (string, error) {
 }
 
 var (
-	withComma = regexp.MustCompile(`^[+-]?\d+,\d[\d.,]*$`)
+	withComma = lazyregexp.New(`^[+-]?\d+,\d[\d.,]*$`)
 	// grouped is a thousand times as much in many countries.
-	grouped      = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}(\.\d{3})+$`)
+	grouped      = lazyregexp.New(`^[+-]?[1-9]\d{0,2}(\.\d{3})+$`)
 	errSeparator = errors.New("is ambiguous: write no separator between thousands, and a point before a fraction")
 )
 
@@ -130,7 +130,7 @@ func truncate(n *big.Rat) (int64, error) {
 	return whole.Int64(), nil
 }
 
-var sizeForm = regexp.MustCompile(`^(.*?)[\s\pZ]*(?i:([kmgt])(i?)(b?)|b|bytes?)$`)
+var sizeForm = lazyregexp.New(`^(.*?)[\s\pZ]*(?i:([kmgt])(i?)(b?)|b|bytes?)$`)
 
 // Size reads a number of bytes. As in Kubernetes, Ki, Mi, Gi and Ti are powers of 1024, and k, M, G and
 // T powers of 1000; a B may follow. A fraction of a byte is dropped.

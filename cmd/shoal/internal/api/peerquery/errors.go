@@ -1,11 +1,11 @@
 package peerquery
 
-import "regexp"
+import "github.com/shoalmq/shoal/broker/lazyregexp"
 
 var (
-	rpcPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
+	rpcPrefix = lazyregexp.New(`rpc error: code = \w+ desc = `)
 	// rpcSilence matches what gRPC itself says when a call gets no answer.
-	rpcSilence = regexp.MustCompile(rpcPrefix.String() + `(connection error|error reading from server|(closing )?transport|context |keepalive|stream terminated|grpc: |received context error|latest balancer).*`)
+	rpcSilence = lazyregexp.New(rpcPrefix.String() + `(connection error|error reading from server|(closing )?transport|context |keepalive|stream terminated|grpc: |received context error|latest balancer).*`)
 )
 
 // WithoutRPC words the error of a call between nodes for people.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -25,18 +26,18 @@ const (
 
 // processMetrics has the operating system's metrics of this process. Only the metrics of the process are
 // in this registry, so that reading them is cheap.
-var processMetrics = func() *prometheus.Registry {
+var processMetrics = sync.OnceValue(func() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r
-}()
+})
 
 var askLoad = newList(list[none, types.Load]{path: "/api/v1/load", question: "load", local: (*Node).localLoad})
 
 // localLoad says how busy this node is.
 func (n *Node) localLoad(none) []types.Load {
 	l := types.Load{Node: n.ID, Processors: runtime.GOMAXPROCS(0), Clients: []types.Heavy{}}
-	families, _ := processMetrics.Gather() // what is unknown stays 0
+	families, _ := processMetrics().Gather() // what is unknown stays 0
 	for _, f := range families {
 		switch f.GetName() {
 		case "process_cpu_seconds_total":

@@ -3,11 +3,11 @@ package types
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // Roles are the names of the API's roles. Each may also do what those before it may.
@@ -51,8 +51,8 @@ const minTokenLength = 16
 // A line without a role is a token of an admin. These patterns match lines with a mistyped role,
 // which must not become such tokens.
 var (
-	wordAndColon   = regexp.MustCompile(`^["']?\pL[\pL\s_-]*:`)
-	otherSeparator = regexp.MustCompile(`(?i)^\PL?(view|operat|read)[\pL_-]*[\s\pZ;,=|："']`)
+	wordAndColon   = lazyregexp.New(`^["']?\pL[\pL\s_-]*:`)
+	otherSeparator = lazyregexp.New(`(?i)^\PL?(view|operat|read)[\pL_-]*[\s\pZ;,=|："']`)
 )
 
 // parseToken reads a line. Its error continues the words "line 3".

@@ -7,13 +7,13 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -55,7 +55,7 @@ func (m Remark) place() string {
 func (m Remark) String() string { return m.place() + m.Remark.String() }
 
 // beginsWithKey matches the node's texts about a key or a rule.
-var beginsWithKey = regexp.MustCompile(`^(?:(?:rules: )?rule (\d+)\b|([a-z_-]+):)`)
+var beginsWithKey = lazyregexp.New(`^(?:(?:rules: )?rule (\d+)\b|([a-z_-]+):)`)
 
 // locate adds the places to the node's remarks.
 func (s *Set) locate(remarks []types.Remark) (located []Remark) {
@@ -79,7 +79,7 @@ func (s *Set) locate(remarks []types.Remark) (located []Remark) {
 }
 
 // aboutFile matches the node's texts about a connector's file. The node does not know where the contents came from.
-var aboutFile = regexp.MustCompile(`^(?:[a-z]+: )?([a-z-]+): (the stored [a-z-]+|the cluster does not have this file)`)
+var aboutFile = lazyregexp.New(`^(?:[a-z]+: )?([a-z-]+): (the stored [a-z-]+|the cluster does not have this file)`)
 
 // nameSources puts the variable or the path that a connector's keys have for a file into a text about that file.
 func nameSources(text string, keys *yaml.Node) string {

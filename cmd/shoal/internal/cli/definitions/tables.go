@@ -3,13 +3,13 @@ package definitions
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli/migrate/userfile"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
@@ -111,7 +111,7 @@ func (r *reader) addRows(path string, table *userfile.File, tenant string, group
 	}
 }
 
-var columnFlag = regexp.MustCompile(`(import with )?--column (\w+)=TITLE`)
+var columnFlag = lazyregexp.New(`(import with )?--column (\w+)=TITLE`)
 
 // inFileTerms replaces the flags of shoal user import in an error by the keys of a table.
 func inFileTerms(text string) string {

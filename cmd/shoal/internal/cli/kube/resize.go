@@ -9,13 +9,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/dial"
@@ -141,8 +141,8 @@ func (c *Cluster) askAll(ctx context.Context, addrs map[string]string, path stri
 }
 
 var (
-	leaderMetric   = regexp.MustCompile(`(?m)^shoal_raft_leader\{group="directory"\} 1$`)
-	followerMetric = regexp.MustCompile(`(?m)^shoal_raft_follower_lag_entries\{group="directory",node="([^"]+)"\}`)
+	leaderMetric   = lazyregexp.New(`(?m)^shoal_raft_leader\{group="directory"\} 1$`)
+	followerMetric = lazyregexp.New(`(?m)^shoal_raft_follower_lag_entries\{group="directory",node="([^"]+)"\}`)
 )
 
 // Members returns the names of all members, also those that are down. It reads them from the metrics of the

@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -37,7 +37,7 @@ func checkNodeFiles(check ConfigCheck, args, environ []string, out io.Writer) (_
 	return c, faults
 }
 
-var missingFile = regexp.MustCompile(`([^\s"]+)"?: no such file or directory`)
+var missingFile = lazyregexp.New(`([^\s"]+)"?: no such file or directory`)
 
 // mayComeLater reports whether a node may have a file that the job lacks. The upgrade itself may create its secret,
 // and the job has no volumes of the user's. But the three folders below have one source each, so they are

@@ -3,15 +3,15 @@ package kube
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cluster/logformat"
 )
 
-var versionMetric = regexp.MustCompile(`(?m)^shoal_build_info\{.*\bversion="([^"]*)"`)
+var versionMetric = lazyregexp.New(`(?m)^shoal_build_info\{.*\bversion="([^"]*)"`)
 
 // oldRelease returns a release of the pods that is too old for a rolling upgrade, or "". A single pod needs none.
 // It asks the nodes, because the image may be of another release than the chart. If none tells, the chart's version counts.

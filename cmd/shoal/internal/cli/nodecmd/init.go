@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +23,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cluster/trust"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -483,7 +483,7 @@ func writeNotes(notes io.Writer, plan *clusterPlan, all []plannedNode) {
 	}
 }
 
-var plainWord = regexp.MustCompile(`^[\w./][\w./:,-]*$`)
+var plainWord = lazyregexp.New(`^[\w./][\w./:,-]*$`)
 
 // yamlWord quotes a name or an address if YAML would read it as something else.
 func yamlWord(s string) string {

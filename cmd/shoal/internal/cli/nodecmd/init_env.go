@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -94,7 +95,7 @@ func (l addressList) edit(text string, added, lost []plannedNode) (_ string, kep
 }
 
 // literalValue matches a word of the shell that expands to nothing else.
-var literalValue = regexp.MustCompile(`^('[^']*'|"[^"$\\` + "`" + `]*"|[\w./:,@%\[\]-]*)(?:$|[\s;])`)
+var literalValue = lazyregexp.New(`^('[^']*'|"[^"$\\` + "`" + `]*"|[\w./:,@%\[\]-]*)(?:$|[\s;])`)
 
 func (d clusterDir) createEnv(all []plannedNode, absolute string) error {
 	env := `# ". ./env" points the commands of a shell to this cluster.` + "\n" + folderLines(absolute)

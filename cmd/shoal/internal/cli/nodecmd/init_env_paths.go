@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -26,7 +27,7 @@ func (f envFile) line() string { return "export " + f.variable + `="$shoal_dir/`
 // writtenWord matches what value.ShellWord returns.
 const writtenWord = `('(?:[^']|'\\'')*'|[\w./:,+-]+)`
 
-var folderLine = regexp.MustCompile(`(?m)^shoal_dir=` + writtenWord + `$`)
+var folderLine = lazyregexp.New(`(?m)^shoal_dir=` + writtenWord + `$`)
 
 func folderLines(absolute string) string {
 	return "shoal_dir=" + value.ShellWord(absolute) + "\n" + locateFolder + "\n"

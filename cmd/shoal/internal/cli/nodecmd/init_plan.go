@@ -7,10 +7,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // maxFounders is the limit of bootstrap-expect.
@@ -74,8 +75,8 @@ func addrsAt(host string, turn int) nodeAddrs {
 }
 
 var (
-	hostName  = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,118}[a-z0-9])?$`) // with a suffix, it is still a node-id
-	onlyDigit = regexp.MustCompile(`^[0-9.]+$`)
+	hostName  = lazyregexp.New(`^[a-z0-9]([a-z0-9._-]{0,118}[a-z0-9])?$`) // with a suffix, it is still a node-id
+	onlyDigit = lazyregexp.New(`^[0-9.]+$`)
 )
 
 // normalHost returns the one spelling of a host that init uses.

@@ -3,10 +3,10 @@ package operate
 import (
 	"fmt"
 	"os"
-	"regexp"
 	"sort"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/times"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
@@ -55,7 +55,7 @@ func checkLocalZone(now time.Time) error {
 	return nil
 }
 
-var namesUTC = regexp.MustCompile(`^:?((UTC|GMT)[+-]?0*)?$`)
+var namesUTC = lazyregexp.New(`^:?((UTC|GMT)[+-]?0*)?$`)
 
 func offsetOf(t time.Time) time.Duration {
 	_, seconds := t.Zone()

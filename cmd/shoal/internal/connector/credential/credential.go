@@ -10,10 +10,10 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -122,7 +122,7 @@ func (s *Stored) ReadSecret(path string) (string, error) {
 }
 
 // assignment is the beginning of a line that was copied from a file of environment variables.
-var assignment = regexp.MustCompile(`^(export\s+)?[A-Z][A-Z0-9_]*\s*=`)
+var assignment = lazyregexp.New(`^(export\s+)?[A-Z][A-Z0-9_]*\s*=`)
 
 // ReadURL is ReadSecret for a URL. It may be in quotes, and follow the name of a variable.
 func (s *Stored) ReadURL(path string) (string, error) {

@@ -5,19 +5,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
 // attemptPrefix is where pgconn repeats the address in an error.
-var attemptPrefix = regexp.MustCompile(`(?m)^\S+ \(\S+\): (dial error: )?`)
+var attemptPrefix = lazyregexp.New(`(?m)^\S+ \(\S+\): (dial error: )?`)
 
 func parseURL(url string) (*pgconn.Config, error) {
 	url, err := section.PostgresURL(url)

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/section"
 )
 
@@ -36,8 +36,8 @@ var fileParameters = map[string]string{
 }
 
 var (
-	urlParts     = regexp.MustCompile(`^postgres(?:ql)?://(?:([^:@/?]*)(?::([^@/?]*))?@)?([^@/?]*)(?:/([^@?]*))?(?:\?([^@]*))?$`)
-	hostAndPort  = regexp.MustCompile(`^(?:\[([^\]]+)\]|([^:]*))(?::(\d*))?$`)
+	urlParts     = lazyregexp.New(`^postgres(?:ql)?://(?:([^:@/?]*)(?::([^@/?]*))?@)?([^@/?]*)(?:/([^@?]*))?(?:\?([^@]*))?$`)
+	hostAndPort  = lazyregexp.New(`^(?:\[([^\]]+)\]|([^:]*))(?::(\d*))?$`)
 	quoteSetting = strings.NewReplacer(`\`, `\\`, `'`, `\'`)
 )
 

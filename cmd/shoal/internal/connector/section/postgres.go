@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -106,7 +106,7 @@ func (c Postgres) Parse() (*ParsedPostgres, error) {
 	return d, nil
 }
 
-var sqlState = regexp.MustCompile(`^[0-9A-Z]{5}$`)
+var sqlState = lazyregexp.New(`^[0-9A-Z]{5}$`)
 
 func (c *Postgres) checkConflicts() (err error) {
 	if c.OnConflict, err = value.Word(cmp.Or(c.OnConflict, ConflictSetAside), ConflictSetAside, ConflictIgnore, ConflictUpdate); err != nil {
@@ -174,9 +174,9 @@ var (
 
 	// urlForm allows one @, and only before the host. Otherwise a part of a password could be taken for
 	// the host or the database, and appear in errors.
-	urlForm     = regexp.MustCompile(`^postgres(ql)?://([^@/?]*@)?[^@]*$`)
-	keywordForm = regexp.MustCompile(`^[a-z_]+\s*=`)
-	hasPassword = regexp.MustCompile(`://[^@/]*:[^@]*@|password\s*=`)
+	urlForm     = lazyregexp.New(`^postgres(ql)?://([^@/?]*@)?[^@]*$`)
+	keywordForm = lazyregexp.New(`^[a-z_]+\s*=`)
+	hasPassword = lazyregexp.New(`://[^@/]*:[^@]*@|password\s*=`)
 )
 
 // PostgresURL returns a URL or a list of libpq's keywords as pgconn wants it.

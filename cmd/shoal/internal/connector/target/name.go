@@ -2,10 +2,11 @@ package target
 
 import (
 	"errors"
-	"regexp"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
-var namePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var namePattern = lazyregexp.New(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 // CheckConnectorName returns an error unless a connector may have this name. The name is part of a Client
 // Identifier, and of identifiers in targets.

@@ -13,13 +13,13 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
@@ -94,7 +94,7 @@ func (c *Config) newClient() (*client, error) {
 	return cl, nil
 }
 
-var headerLine = regexp.MustCompile("^([-\\w!#$%&'*+.^`|~]+)\\s*:\\s*(.*)$")
+var headerLine = lazyregexp.New("^([-\\w!#$%&'*+.^`|~]+)\\s*:\\s*(.*)$")
 
 func readHeaders(from *credential.Stored, path string) (http.Header, error) {
 	headers := http.Header{}
@@ -118,7 +118,7 @@ func (r *refusal) Error() string { return r.answer }
 
 // wrongURL matches answers with the status 400 that every message would get: those of Go and nginx to
 // http in place of https, and that of InfluxDB. It is anchored, because an answer may quote a payload.
-var wrongURL = regexp.MustCompile(`^(Client sent an HTTP request to an HTTPS server|` +
+var wrongURL = lazyregexp.New(`^(Client sent an HTTP request to an HTTPS server|` +
 	`<html>\s*<head><title>400 The plain HTTP request was sent to HTTPS port|\{"error":"database is required"\})`)
 
 // flowing is the body of a request. Each read postpones the request's deadline.

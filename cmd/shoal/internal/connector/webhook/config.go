@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/credential"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/mapping"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
@@ -20,7 +20,7 @@ const (
 	maxTimeoutSeconds = 300
 )
 
-var statusPattern = regexp.MustCompile(`^[345](\d\d|\dX|XX)$`)
+var statusPattern = lazyregexp.New(`^[345](\d\d|\dX|XX)$`)
 
 // Config is the section http of a connector.
 type Config struct {

@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"regexp"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -39,8 +39,8 @@ func (c *Line) renamesFields(hasItems bool) (bool, error) {
 
 // These match the field, the measurement and the refused type. InfluxDB 3 does not name the measurement.
 var (
-	conflictOfV1 = regexp.MustCompile(`input field "([^"]+)" on measurement "(.+?)" is type (float|integer|string|boolean)`)
-	conflictOfV3 = regexp.MustCompile(`invalid column type for column '([^"]+?)'(), expected \S+ got iox::column_type::field::(float|integer|string|boolean)`)
+	conflictOfV1 = lazyregexp.New(`input field "([^"]+)" on measurement "(.+?)" is type (float|integer|string|boolean)`)
+	conflictOfV3 = lazyregexp.New(`invalid column type for column '([^"]+?)'(), expected \S+ got iox::column_type::field::(float|integer|string|boolean)`)
 )
 
 // resolveConflict renames the field in parts that an answer refuses for its type. It reports whether it has found any.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 )
 
@@ -14,11 +14,11 @@ import (
 
 var (
 	// aboutEmptyBody matches how servers object to a request without lines, after they have accepted its URL.
-	aboutEmptyBody = regexp.MustCompile(`(?i)empty|requires points|no (data|points|lines)`)
+	aboutEmptyBody = lazyregexp.New(`(?i)empty|requires points|no (data|points|lines)`)
 	// aboutParameter matches the name of a parameter, but not in a URL or a host name that the answer quotes.
-	aboutParameter = regexp.MustCompile(`(?:^|[^\w.])(org|bucket|db|database|precision|consistency|rp)(?:$|[^\w=])`)
+	aboutParameter = lazyregexp.New(`(?:^|[^\w.])(org|bucket|db|database|precision|consistency|rp)(?:$|[^\w=])`)
 	// invalidRequest matches any such answer of InfluxDB 2.
-	invalidRequest = regexp.MustCompile(`^\{\s*"code":\s*"invalid"`)
+	invalidRequest = lazyregexp.New(`^\{\s*"code":\s*"invalid"`)
 )
 
 // probe posts no lines. That changes nothing, and shows a wrong token or URL.

@@ -1,8 +1,9 @@
 package explain
 
 import (
-	"regexp"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // command matches a command that a text suggests. Its arguments are quoted as for a shell.
@@ -10,11 +11,11 @@ const command = "(?:`shoal (?:'[^']*'|[^`])*`)"
 
 var (
 	// takesNames matches the beginning of the commands that take a client or a topic. The ban of a user or an address has no tenant.
-	takesNames = regexp.MustCompile("(`shoal (?:client list|client kick|session limit|rule check|history read|trace)\\b)|(`shoal ban remove)( --client|`)")
+	takesNames = lazyregexp.New("(`shoal (?:client list|client kick|session limit|rule check|history read|trace)\\b)|(`shoal ban remove)( --client|`)")
 	// commandAsAside matches a command in parentheses or after a colon, without which its sentence is still complete.
-	commandAsAside = regexp.MustCompile(` \(` + command + `\)|: [^.:` + "`" + `]*` + command + `(?:` + command + `|[^.])*`)
+	commandAsAside = lazyregexp.New(` \(` + command + `\)|: [^.:` + "`" + `]*` + command + `(?:` + command + `|[^.])*`)
 	// commandSentence matches a sentence with a command.
-	commandSentence = regexp.MustCompile(`(?:[^.` + "`" + `]|\.\S)*` + command + `(?:` + command + `|[^.])*\.`)
+	commandSentence = lazyregexp.New(`(?:[^.` + "`" + `]|\.\S)*` + command + `(?:` + command + `|[^.])*\.`)
 )
 
 // fitCommands adapts the commands in a text to a tenant. The operator needs --tenant, or they would act on its own client of that

@@ -3,13 +3,13 @@ package explain
 import (
 	"net/netip"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"time"
 
 	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/access"
 	"github.com/shoalmq/shoal/broker/event"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
@@ -79,7 +79,7 @@ type tenant struct {
 	now time.Time
 }
 
-var fileAndLine = regexp.MustCompile(`:\d+$`)
+var fileAndLine = lazyregexp.New(`:\d+$`)
 
 // rule leaves out the directory of a rule file.
 func (tenant) rule(by string) string {

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 const (
@@ -191,7 +191,7 @@ func (e environment) clientCertificate() []tls.Certificate {
 	return []tls.Certificate{pair}
 }
 
-var headerName = regexp.MustCompile("^[0-9A-Za-z!#$%&'*+.^_`|~-]+$")
+var headerName = lazyregexp.New("^[0-9A-Za-z!#$%&'*+.^_`|~-]+$")
 
 // headers reads pairs of name=value with commas between them. Values may be percent-encoded.
 func (e environment) headers() map[string]string {
@@ -241,7 +241,7 @@ func (e environment) sampler() sdktrace.Sampler {
 
 // unsupported matches the standard variables that have no effect. Other variables may begin with
 // OTEL_ too: Kubernetes announces a service otel-collector that way.
-var unsupported = regexp.MustCompile(`^OTEL_(EXPORTER_(OTLP_(METRICS|LOGS|PROFILES)|ZIPKIN|JAEGER|PROMETHEUS)_.*|METRICS?_.*|LOGS_EXPORTER|LOG_LEVEL|LOGRECORD_.*|BLRP_.*|CONFIG_FILE|EXPERIMENTAL_.*|ENTITIES)$`)
+var unsupported = lazyregexp.New(`^OTEL_(EXPORTER_(OTLP_(METRICS|LOGS|PROFILES)|ZIPKIN|JAEGER|PROMETHEUS)_.*|METRICS?_.*|LOGS_EXPORTER|LOG_LEVEL|LOGRECORD_.*|BLRP_.*|CONFIG_FILE|EXPERIMENTAL_.*|ENTITIES)$`)
 
 func (e environment) warnOfUnsupported() {
 	var names []string

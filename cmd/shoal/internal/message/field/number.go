@@ -3,19 +3,20 @@ package field
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // maxScalarBytes is the longest text that is examined as a number or a time.
 const maxScalarBytes = 200
 
 var (
-	withPoint = regexp.MustCompile(`^(?:\+|(-))?0*(\d*)(?:(\.\d+)|\.)?([eE][+-]?\d+)?$`)
-	withComma = regexp.MustCompile(`^[+-]?(\d*|[1-9]\d{0,2}([. '\x{a0}\x{202f}]\d{3})+)(,\d+)?([eE][+-]?\d+)?$`)
+	withPoint = lazyregexp.New(`^(?:\+|(-))?0*(\d*)(?:(\.\d+)|\.)?([eE][+-]?\d+)?$`)
+	withComma = lazyregexp.New(`^[+-]?(\d*|[1-9]\d{0,2}([. '\x{a0}\x{202f}]\d{3})+)(,\d+)?([eE][+-]?\d+)?$`)
 	// numeric matches whatever is meant as a number, and pointOrGroup what can mean two.
-	numeric      = regexp.MustCompile(`^[+-]?[.,]?\d[\d., '\x{a0}\x{202f}]*([eE][+-]?\d+)?$`)
-	pointOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}\.\d{3}$`)
+	numeric      = lazyregexp.New(`^[+-]?[.,]?\d[\d., '\x{a0}\x{202f}]*([eE][+-]?\d+)?$`)
+	pointOrGroup = lazyregexp.New(`^[+-]?[1-9]\d{0,2}\.\d{3}$`)
 	commaToPoint = strings.NewReplacer(",", ".", ".", "", " ", "", "'", "", "\u00a0", "", "\u202f", "")
 )
 

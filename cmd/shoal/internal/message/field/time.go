@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 	_ "time/tzdata" // Windows and small containers have no zones
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -137,9 +137,9 @@ func (tr *TimeReader) inZone(wall time.Time, f *timeFormat, received time.Time) 
 }
 
 var (
-	yearFirst = regexp.MustCompile(`(^|\s)(\d{4}[-./]\d\d?[-./]\d|^\d{4} |\d{8}($|[T ]))`)
-	monthName = regexp.MustCompile(`(?i)jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec`)
-	fullYear  = regexp.MustCompile(`(^|[^\d.+]|[a-zA-Z]\.)[12]\d{3}(\D|$)`)
+	yearFirst = lazyregexp.New(`(^|\s)(\d{4}[-./]\d\d?[-./]\d|^\d{4} |\d{8}($|[T ]))`)
+	monthName = lazyregexp.New(`(?i)jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec`)
+	fullYear  = lazyregexp.New(`(^|[^\d.+]|[a-zA-Z]\.)[12]\d{3}(\D|$)`)
 )
 
 // CheckUnambiguous returns an error if a target would have to guess the order of day, month and year in text. That

@@ -4,12 +4,13 @@ import (
 	"encoding/json"
 	"iter"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // Kind is the type of a Value.
@@ -84,7 +85,7 @@ func (v Value) Members() iter.Seq2[string, Value] {
 }
 
 // decimal limits the digits and the exponent, because 1e999999999 would take big.Rat very long.
-var decimal = regexp.MustCompile(`^-?\d{1,40}(\.\d{1,40})?([eE][+-]?\d{1,2})?$`)
+var decimal = lazyregexp.New(`^-?\d{1,40}(\.\d{1,40})?([eE][+-]?\d{1,2})?$`)
 
 func (v Value) rational() (*big.Rat, bool) {
 	text := strings.TrimSpace(v.Text)

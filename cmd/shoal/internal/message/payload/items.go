@@ -3,9 +3,10 @@ package payload
 import (
 	"cmp"
 	"math"
-	"regexp"
 	"strings"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // role is what a member of an object says about its neighbours.
@@ -80,7 +81,7 @@ func roleOf[T string | []byte](key T) role {
 func NamesItems(member string) bool { return roleOf(member) >= deviceRole }
 
 // dataType matches a member "type" that says how a value is encoded, and not what is measured.
-var dataType = regexp.MustCompile(`(?i)^(u?int|u?[dl]?word|[sdl]int|u[sdl]int|integer|float|double|l?real|bool|boolean|bit|s?byte|short|long|number|numeric|string|text|datetime)\d*$`)
+var dataType = lazyregexp.New(`(?i)^(u?int|u?[dl]?word|[sdl]int|u[sdl]int|integer|float|double|l?real|bool|boolean|bit|s?byte|short|long|number|numeric|string|text|datetime)\d*$`)
 
 // item is what an object in a list says about itself.
 type item struct {

@@ -2,11 +2,11 @@ package payload
 
 import (
 	"math"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/message/field"
 )
 
@@ -17,7 +17,7 @@ const maxNumberBytes = 64
 var units = strings.Fields(`° °C °F ℃ C F degC degF % %RH %rH V A W VA var Hz Pa hPa bar psi rpm Nm lx lux ppm dB dBm`)
 
 // decimalsOrGroup matches 1,234 and 1.234, which may have decimals or thousands.
-var decimalsOrGroup = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
+var decimalsOrGroup = lazyregexp.New(`^[+-]?[1-9]\d{0,2}[.,]\d{3}$`)
 
 // numberIn returns the number in a text, or NaN if it has none or is ambiguous. isPlain: the text is only that number.
 func numberIn(text string) (number float64, isPlain bool) {

@@ -2,8 +2,9 @@
 package buildinfo
 
 import (
-	"regexp"
 	"runtime/debug"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // Development is the version of a program that is no release. The chart and the change log have it too.
@@ -26,7 +27,7 @@ func Version() string {
 }
 
 // pseudoVersion ends the version that Go makes up for a commit without a tag.
-var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})(\+dirty)?$`)
+var pseudoVersion = lazyregexp.New(`\d{14}-([0-9a-f]{12})(\+dirty)?$`)
 
 func versionOf(info *debug.BuildInfo) string {
 	v := info.Main.Version

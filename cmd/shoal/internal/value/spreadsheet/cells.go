@@ -4,12 +4,12 @@ package spreadsheet
 
 import (
 	"math"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 )
 
@@ -44,7 +44,7 @@ func Text(text string) string {
 }
 
 // plainNumber matches the numbers that a spreadsheet keeps as they are.
-var plainNumber = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$`)
+var plainNumber = lazyregexp.New(`^-?(0|[1-9]\d*)(\.\d+)?$`)
 
 // Payload is Text, except that a number stays one.
 func Payload(text string) string {

@@ -1,17 +1,18 @@
 package spreadsheet
 
 import (
-	"regexp"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // A spreadsheet runs a cell that looks like a formula, and rewrites one that looks like a number or a
 // date. An apostrophe in front guards a cell from both.
 var (
-	formulaLike = regexp.MustCompile(`^['\s\p{Zs}]*[-=+@＝＋－＠]`)
-	valueLike   = regexp.MustCompile(`(?i)^['\s\p{Zs}]*([\d#%]|[.,(\p{Sc}] ?\d|(true|false|wahr|falsch)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d+$)`)
-	totalLike   = regexp.MustCompile(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
+	formulaLike = lazyregexp.New(`^['\s\p{Zs}]*[-=+@＝＋－＠]`)
+	valueLike   = lazyregexp.New(`(?i)^['\s\p{Zs}]*([\d#%]|[.,(\p{Sc}] ?\d|(true|false|wahr|falsch)$|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)[a-z]*[-/. ]*\d+$)`)
+	totalLike   = lazyregexp.New(`(?i)^(grand )?(totals?|sum|summe|gesamt)(:.*| \d.*)?$`)
 )
 
 // IsTotal reports whether a cell looks like the label of a row of totals.
@@ -38,8 +39,8 @@ func isSurelyText(text string) bool {
 const separators = ";\t\r\n"
 
 var (
-	innerFormula = regexp.MustCompile(`[` + separators + `]['"\s\p{Zs}]*[-=+@＝＋－＠]`)
-	signedNumber = regexp.MustCompile(`^[-+]\d+([.,]\d+)?($|[` + separators + `])`)
+	innerFormula = lazyregexp.New(`[` + separators + `]['"\s\p{Zs}]*[-=+@＝＋－＠]`)
+	signedNumber = lazyregexp.New(`^[-+]\d+([.,]\d+)?($|[` + separators + `])`)
 	addGuards    = strings.NewReplacer(";", ";'", "\t", "\t'", "\r\n", "\r\n'", "\r", "\r'", "\n", "\n'")
 	removeGuards = strings.NewReplacer(";'", ";", "\t'", "\t", "\r'", "\r", "\n'", "\n")
 )

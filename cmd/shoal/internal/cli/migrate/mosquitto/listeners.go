@@ -2,10 +2,10 @@ package mosquitto
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -271,7 +271,7 @@ func (l *listener) check() error {
 	return nil
 }
 
-var hostName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]*$`)
+var hostName = lazyregexp.New(`^[A-Za-z0-9_][A-Za-z0-9._-]*$`)
 
 // nodePorts are the default ports of Shoal's other listeners, with their keys.
 var nodePorts = map[int]string{18083: "http-addr", 7946: "gossip-addr", 7947: "rpc-addr"}

@@ -3,10 +3,10 @@ package mosquitto
 import (
 	"cmp"
 	"os"
-	"regexp"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 )
 
@@ -121,7 +121,7 @@ func (l *listener) firstFile(names []string) string {
 	return first
 }
 
-var userRule = regexp.MustCompile(`(?m)^\s*(user\s|pattern\s.*%u)`)
+var userRule = lazyregexp.New(`(?m)^\s*(user\s|pattern\s.*%u)`)
 
 // mayNameUsers reports whether an ACL file has rules for users, or cannot be read.
 func mayNameUsers(path string) bool {

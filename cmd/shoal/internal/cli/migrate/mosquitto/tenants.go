@@ -3,10 +3,10 @@ package mosquitto
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
@@ -53,7 +53,7 @@ func convertMountPoints(all []*listener, items []config.Listener) {
 	}
 }
 
-var notInTenantName = regexp.MustCompile(`[^A-Za-z0-9_]+`)
+var notInTenantName = lazyregexp.New(`[^A-Za-z0-9_]+`)
 
 // newTenantName returns a name that is like a mount point, and none of the values of taken.
 func newTenantName(mountpoint string, taken map[string]string) string {

@@ -4,11 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
@@ -22,13 +22,13 @@ func cutTextFormula(text string) (string, bool) {
 
 var (
 	// damaged matches what is left of a long number or a failed formula.
-	damaged = regexp.MustCompile(`^(-?\d([.,]\d+)?[Ee]\+\d+|#(NAME\?|REF!|VALUE!|WERT!|DIV/0!|NUM!|N/A|NV|ERROR!|###+)|Err:5\d\d)$`)
+	damaged = lazyregexp.New(`^(-?\d([.,]\d+)?[Ee]\+\d+|#(NAME\?|REF!|VALUE!|WERT!|DIV/0!|NUM!|N/A|NV|ERROR!|###+)|Err:5\d\d)$`)
 	// noValue matches what people and databases write in place of a password. Anybody could guess it.
-	noValue = regexp.MustCompile(`(?i)^([-–—]+|\*{3,}|n/a|null|none|\\N)$`)
+	noValue = lazyregexp.New(`(?i)^([-–—]+|\*{3,}|n/a|null|none|\\N)$`)
 	// foreignHash matches the hashes of crypt, LDAP, Django, PostgreSQL and MySQL.
-	foreignHash = regexp.MustCompile(`^(\$(\d[a-z]?|y|P|H|apr1|argon2\w*|scrypt|pbkdf2[-\w]*)\$\S{20,}|(?i:\{(s?sha\d*|s?md5|b?crypt)\}|(pbkdf2|scram-sha)[-\w]*[$:])\S{13,}|\*[\dA-F]{40})$`)
+	foreignHash = lazyregexp.New(`^(\$(\d[a-z]?|y|P|H|apr1|argon2\w*|scrypt|pbkdf2[-\w]*)\$\S{20,}|(?i:\{(s?sha\d*|s?md5|b?crypt)\}|(pbkdf2|scram-sha)[-\w]*[$:])\S{13,}|\*[\dA-F]{40})$`)
 	// reformatted matches a number with decimals or thousands, and a text that became a date.
-	reformatted = regexp.MustCompile(`^(\d+[.,]0+|[1-9]\d{0,2}([.,' \x{a0}\x{202f}]\d{3})+([.,]0+)?|\d\d?-(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec))$`)
+	reformatted = lazyregexp.New(`^(\d+[.,]0+|[1-9]\d{0,2}([.,' \x{a0}\x{202f}]\d{3})+([.,]0+)?|\d\d?-(Jan|Feb|Mar|Apr|May|Jun|Jul|Aug|Sep|Oct|Nov|Dec))$`)
 )
 
 const formatAsText = "format the column as text, and enter the values again"

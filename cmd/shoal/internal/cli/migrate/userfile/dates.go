@@ -3,11 +3,11 @@ package userfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
@@ -21,11 +21,11 @@ const (
 )
 
 var (
-	dateAndTime = regexp.MustCompile(`(?i)^(.*?)(?:,? +|T)(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?([AP]M)? ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?$`)
-	yearFirst   = regexp.MustCompile(`^(\d{4})[-/.年] ?(\d\d?)[-/.月] ?(\d\d?)[.日]?$`)
-	yearLast    = regexp.MustCompile(`^(\d\d?)([-/.]) ?(\d\d?)[-/.] ?(\d\d|\d{4})$`)
-	serialDate  = regexp.MustCompile(`^[3-7]\d{4}([.,]\d+)?$`)
-	unixTime    = regexp.MustCompile(`^[1-4]\d{9}$`)
+	dateAndTime = lazyregexp.New(`(?i)^(.*?)(?:,? +|T)(\d\d?:\d\d(?::\d\d(?:\.\d+)?)?) ?([AP]M)? ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?)?$`)
+	yearFirst   = lazyregexp.New(`^(\d{4})[-/.年] ?(\d\d?)[-/.月] ?(\d\d?)[.日]?$`)
+	yearLast    = lazyregexp.New(`^(\d\d?)([-/.]) ?(\d\d?)[-/.] ?(\d\d|\d{4})$`)
+	serialDate  = lazyregexp.New(`^[3-7]\d{4}([.,]\d+)?$`)
+	unixTime    = lazyregexp.New(`^[1-4]\d{9}$`)
 
 	// serialEpoch is day 0 of spreadsheets.
 	serialEpoch  = time.Date(1899, 12, 30, 0, 0, 0, 0, time.UTC)

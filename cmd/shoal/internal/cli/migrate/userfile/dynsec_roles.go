@@ -3,10 +3,10 @@ package userfile
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/broker/topic"
 )
 
@@ -101,7 +101,7 @@ func inForce(all []roleACL) []roleACL {
 	return all
 }
 
-var placeholder = regexp.MustCompile(`%[cu{]`)
+var placeholder = lazyregexp.New(`%[cu{]`)
 
 // convertFilter replaces each level by + in which only Shoal would see a placeholder.
 func convertFilter(filter string, hasPlaceholders bool) (converted string, isExact bool) {

@@ -5,10 +5,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // EMQXHash is EMQX's password_hash_algorithm. Its hashes are bare digits that do not name it. The
@@ -20,8 +20,8 @@ type EMQXHash struct {
 }
 
 var (
-	digestOption = regexp.MustCompile(`^(plain|md5|sha1?|sha256|sha512):(prefix|suffix|disable)$`)
-	pbkdf2Option = regexp.MustCompile(`^pbkdf2:(md5|sha1?|sha224|sha256|sha384|sha512):([1-9]\d{0,7})$`)
+	digestOption = lazyregexp.New(`^(plain|md5|sha1?|sha256|sha512):(prefix|suffix|disable)$`)
+	pbkdf2Option = lazyregexp.New(`^pbkdf2:(md5|sha1?|sha224|sha256|sha384|sha512):([1-9]\d{0,7})$`)
 	// digestNames are by the number of hexadecimal digits.
 	digestNames = map[int]string{32: "md5", 40: "sha1", 64: "sha256", 128: "sha512"}
 )

@@ -11,6 +11,8 @@ import (
 	"path"
 	"regexp"
 	"strings"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 const (
@@ -126,8 +128,8 @@ func openEMQXTable(data []byte) (io.Reader, error) {
 }
 
 var (
-	authenticationList = regexp.MustCompile(`(?m)^authentication\s*[=:]\s*\[`)
-	hoconToken         = regexp.MustCompile(`(?s)""".*?"""|"(?:[^"\\]|\\.)*"|[][{}]`)
+	authenticationList = lazyregexp.New(`(?m)^authentication\s*[=:]\s*\[`)
+	hoconToken         = lazyregexp.New(`(?s)""".*?"""|"(?:[^"\\]|\\.)*"|[][{}]`)
 )
 
 // builtInDatabase returns the settings of the built-in database of passwords from a cluster.hocon as

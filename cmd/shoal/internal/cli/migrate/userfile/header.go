@@ -3,10 +3,11 @@ package userfile
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // field is what a column of a table says about a user.
@@ -170,9 +171,9 @@ func (h *header) isBetterThan(other *header) bool {
 const cellSeparators = ",;\t|"
 
 var (
-	separatorLine = regexp.MustCompile(`(?i)^"?sep=([\t -~])`)
+	separatorLine = lazyregexp.New(`(?i)^"?sep=([\t -~])`)
 	errNoHeader   = errors.New("has no header with a column of user names: give the table a first row such as user,password,groups, or name the column with --column user=TITLE")
-	plainPassword = regexp.MustCompile(`(?m)\A(#.*\n|\s*\n)*[^\s:,;]+:\S+$`)
+	plainPassword = lazyregexp.New(`(?m)\A(#.*\n|\s*\n)*[^\s:,;]+:\S+$`)
 )
 
 // findHeader finds the separator and the header among the first rows of a table.

@@ -3,10 +3,10 @@ package userfile
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
@@ -14,11 +14,11 @@ import (
 
 var (
 	// commentRow matches a comment, and the fence and the rule of Markdown.
-	commentRow  = regexp.MustCompile("^(#( |$)|```|[-+:]*---[-+:]*$)")
-	commentMark = regexp.MustCompile(`^(#|//|;|-- )`)
-	rowNumber   = regexp.MustCompile(`^#\d+$`)
+	commentRow  = lazyregexp.New("^(#( |$)|```|[-+:]*---[-+:]*$)")
+	commentMark = lazyregexp.New(`^(#|//|;|-- )`)
+	rowNumber   = lazyregexp.New(`^#\d+$`)
 	// moreThanName matches markup, and a name with a value beside it. A MAC address has several colons.
-	moreThanName = regexp.MustCompile(`[;\t|<>{}]|.=|: |^[^:]*:[^:]*$|^- |^\[`)
+	moreThanName = lazyregexp.New(`[;\t|<>{}]|.=|: |^[^:]*:[^:]*$|^- |^\[`)
 )
 
 // checkRowsAbove notes the rows above the header, which are not read. It refuses a header that is rather

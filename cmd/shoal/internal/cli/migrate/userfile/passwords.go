@@ -2,10 +2,10 @@ package userfile
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 )
 
 // sniffBytes is how much of a file is searched for a header or a hash.
@@ -22,7 +22,7 @@ func isPasswordFile(text []byte) bool {
 }
 
 // secretKey matches a line such as "password: x" or "hash = x".
-var secretKey = regexp.MustCompile(`(?im)^[- \t]*(pass|passwd|password|secret|hash|password[-_]?hash)(: | *= *)[^\s,;|]+ *$`)
+var secretKey = lazyregexp.New(`(?im)^[- \t]*(pass|passwd|password|secret|hash|password[-_]?hash)(: | *= *)[^\s,;|]+ *$`)
 
 // hasSecretKey reports whether a file has its passwords as values of a key. Above a table with several
 // columns, such a line is only a remark.

@@ -5,19 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
 
 // SecretsHeader begins a file of generated secrets.
 const SecretsHeader = "user,secret\n"
 
-var generatedSecret = regexp.MustCompile(`^[A-Za-z0-9]{26}$`)
+var generatedSecret = lazyregexp.New(`^[A-Za-z0-9]{26}$`)
 
 // SecretLine returns a line of a file of generated secrets. Scripts read these files, so a name is
 // guarded only if a spreadsheet would run it.

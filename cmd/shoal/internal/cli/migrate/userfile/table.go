@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/value/spreadsheet"
 )
@@ -177,7 +177,7 @@ func (t *table) findDateOrders(text string) map[string]DateOrder {
 	return orders
 }
 
-var hashedTitle = regexp.MustCompile(`(?i)\((hash|salted|sha-?\d|md5|bcrypt|pbkdf|argon|encrypted)`)
+var hashedTitle = lazyregexp.New(`(?i)\((hash|salted|sha-?\d|md5|bcrypt|pbkdf|argon|encrypted)`)
 
 // statedBy has the property that a column sets, also with an empty cell. An empty password or hash changes no secret.
 var statedBy = [fieldCount]types.Properties{

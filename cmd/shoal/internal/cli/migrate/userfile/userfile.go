@@ -11,11 +11,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/auth"
 	"github.com/shoalmq/shoal/broker/filewatch"
+	"github.com/shoalmq/shoal/broker/lazyregexp"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 )
 
@@ -112,10 +112,10 @@ type collector struct {
 }
 
 // beginsAsJSON also matches after comments, so that the error names them.
-var beginsAsJSON = regexp.MustCompile(`^(\s*(//|/\*|#|\x60).*\n)*\s*(\{\s*["}/]|\[\s*[{\]/])`)
+var beginsAsJSON = lazyregexp.New(`^(\s*(//|/\*|#|\x60).*\n)*\s*(\{\s*["}/]|\[\s*[{\]/])`)
 
 // beginsAsMarkup matches XML and HTML.
-var beginsAsMarkup = regexp.MustCompile(`^(\s*(#|\x60).*\n)*\s*<[?!\pL]`)
+var beginsAsMarkup = lazyregexp.New(`^(\s*(#|\x60).*\n)*\s*<[?!\pL]`)
 
 func (c *collector) read(data []byte, o Options) error {
 	switch {
