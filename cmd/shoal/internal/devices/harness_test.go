@@ -1,6 +1,7 @@
 package devices
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -27,6 +28,7 @@ type world struct {
 	up       map[string]*Registry
 	mute     string // a node that is up and does not answer
 	sessions []report.Session
+	users    *directory.Users
 	log      logtest.Buffer
 }
 
@@ -49,7 +51,7 @@ func (w *world) start(node string) *Registry {
 
 func (w *world) pass(d time.Duration) { w.now = w.now.Add(d) }
 
-func (w *world) Users() *directory.Users { return directory.NoUsers() }
+func (w *world) Users() *directory.Users { return cmp.Or(w.users, directory.NoUsers()) }
 
 func (w *world) Sessions(context.Context, report.SessionQuery) (report.Page[report.Session], error) {
 	return report.Page[report.Session]{Items: w.sessions}, nil

@@ -10,6 +10,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -249,29 +250,39 @@ func (r *Registry) recordOf(key string) record {
 	return record{}
 }
 
+// clientsSeen returns for each user when one of its clients was last seen. It reads all clients of the namespace.
+func (r *Registry) clientsSeen(ns *topic.Namespace) map[string]int64 {
+	seen := map[string]int64{}
+	r.eachClient(ns.MountClient(""), func(w row) bool {
+		if _, ok := ns.UnmountClient(w.key[1:]); !ok {
+			return false
+		}
+		user := w.record.connection.user
+		if seen[user] = max(seen[user], w.record.seen); w.connectedTo != "" {
+			seen[user] = math.MaxInt64
+		}
+		return true
+	})
+	return seen
+}
+
 // addUsers adds the users that may log in, and for which no client stands. None stands for later runs with made-up identifiers.
 func (r *Registry) addUsers(s *selection, from string) {
 	q, users := &s.query, r.config.Cluster.Users()
 	if users.Count() == 0 {
 		return
 	}
-	clientSeen := map[string]int64{} // by user
-	r.eachClient(q.Namespace.MountClient(""), func(w row) bool {
-		if _, ok := q.Namespace.UnmountClient(w.key[1:]); !ok {
-			return false
-		}
-		user := w.record.connection.user
-		if clientSeen[user] = max(clientSeen[user], w.record.seen); w.connectedTo != "" {
-			clientSeen[user] = math.MaxInt64
-		}
-		return true
-	})
+	only := q.User // the one user that can match, if that is known
+	if only == "" && q.Client != "" && users.OwnerOf(q.Client) == "" {
+		_, only = topic.SplitTenant(q.Client)
+	}
+	clientsSeen := sync.OnceValue(func() map[string]int64 { return r.clientsSeen(q.Namespace) })
 	began, someAreOlder := r.recordOf(beganKey).first, false
-	users.Each(max(from, q.User), func(name string, stored directory.StoredUser) bool {
-		if q.User != "" && name != q.User {
+	users.Each(max(from, only), func(name string, stored directory.StoredUser) bool {
+		if only != "" && name != only {
 			return false
 		}
-		if seen, hasClient := clientSeen[name]; hasClient {
+		if seen, hasClient := clientsSeen()[name]; hasClient {
 			if own := r.recordOf(userKind + name); !own.connection.assigned || own.seen <= seen {
 				return true
 			}
