@@ -83,6 +83,8 @@ type Status struct {
 	MissingOn []string `json:"missing_on,omitempty"`
 	// InCluster: the cluster has its definition.
 	InCluster bool `json:"in_cluster,omitempty"`
+	// Revision is that of the cluster's definition. It is new after each edit, and if the name is added again.
+	Revision string `json:"revision,omitempty"`
 	// ManagedBy is the name of the apply that manages it, if one does.
 	ManagedBy string `json:"managed_by,omitempty"`
 	// ClashesOn: nodes whose files define it too. They use their files.
@@ -172,7 +174,8 @@ func (m *Manager) List(ctx context.Context) (report.Page[Status], error) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := statusOf(name, byName[name], reports, silent, noSession)
-		s.ManagedBy = m.node.Users().Connector(name).GetManagedBy()
+		stored := m.node.Users().Connector(name)
+		s.Revision, s.ManagedBy = revisionOf(stored), stored.GetManagedBy()
 		if i := byName[name]; i != nil {
 			m.addHistory(ctx, &s, i)
 		}
@@ -246,4 +249,13 @@ func statusOf(name string, i *shoalpb.ConnectorInfo, reports map[string]nodeRepo
 		s.State, s.Reason, s.WaitingSince = r.shownState(), r.Reason, r.SilentSince
 	}
 	return s
+}
+
+// revisionOf reads the revision from a record of package defined. It is empty if c is nil or has no valid definition.
+func revisionOf(c *shoalpb.StoredConnector) string {
+	var record struct {
+		Revision string `json:"revision"`
+	}
+	_ = json.Unmarshal(c.GetDefinition(), &record)
+	return record.Revision
 }

@@ -108,6 +108,25 @@ func TestConsoleChartsWhatIsStored(t *testing.T) {
 		}
 	})
 
+	part("a device keeps its colour when a zoom hides another one", func() {
+		n.shoal("history", "change", "plant", "--for=plant/timed/ovens", "--device=oven")
+		for oven, age := range map[string]time.Duration{"a": 4 * time.Minute, "b": 150 * time.Second} {
+			gateway.Publish("plant/timed/ovens", fmt.Sprintf(`{"oven":%q,"ts":%d,"temp":20}`, oven, end.Add(-age).UnixMilli()), 1)
+		}
+		const legend = `[...document.querySelectorAll(".chart li")].map((e) => e.querySelector("bdi").innerText + " " + e.querySelector("i").style.background).join()`
+		p.visit("#/topics?" + url.Values{"topic": {"plant/timed/ovens"}, "from": {end.Add(-5 * time.Minute).Format(time.RFC3339)}, "to": {end.Format(time.RFC3339)}}.Encode())
+		p.awaitResult("the colours", legend, "a var(--series-1),b var(--series-2)")
+		p.click("Zoom in")
+		p.awaitResult("the colours", legend, "b var(--series-2)")
+	})
+
+	part("the time is not the first chart", func() {
+		n.shoal("history", "change", "plant", "--for=plant/clocked", "--time=at")
+		gateway.Publish("plant/clocked", fmt.Sprintf(`{"at":%d,"temp":20}`, end.Unix()), 1)
+		openTopic("plant/clocked")
+		p.awaitResult("the chart", `document.querySelector(".chart h2")?.innerText`, "temp")
+	})
+
 	part("the past of a dead probe is a click away", func() {
 		gateway.Publish("plant/probe", `{"temp":21,"flow":7,"rpm":900}`, 1)
 		gateway.Publish("plant/probe", `{"temp":"ERR","rpm":901}`, 1)

@@ -45,7 +45,34 @@ func TestConsoleChangesWhatWasConfirmed(t *testing.T) {
 	b.replaceBan()
 	b.cutInFlight()
 	b.spareReplacements()
+	b.spareConnector()
+	b.spareSecrets()
+	b.showWhatIsSaved()
 	b.editRules() // last, because the first rule locks the gateway out
+}
+
+// TestConsoleSaysThatAChangeMayApply: a change that the cluster has not confirmed is not reported as one that has failed.
+//
+//test:long
+func TestConsoleSaysThatAChangeMayApply(t *testing.T) {
+	skipIfShort(t)
+	const mayApply = "The change may still take effect"
+	c := newCluster(t, 3, 1).serve()
+	p := openConsole(t, c.nodes[0].http)
+	p.visit("#/bans")
+	p.click("Ban…")
+	p.fill("Identifier, user or address", "thief")
+	c.nodes[1].kill()
+	c.nodes[2].kill()
+	p.click("Ban")
+	p.shows("dialog", mayApply)
+	p.lacks("dialog", `\n`)
+
+	// The form reads the bans before it writes, and a read that fails has changed nothing.
+	c.nodes[0].kill()
+	p.click("Ban")
+	p.shows("dialog", "the node does not answer")
+	p.lacks("dialog", mayApply)
 }
 
 // saved clicks a button, and waits until its dialog has closed.
@@ -266,8 +293,14 @@ func (b formsBench) banWithSpace() {
 // refused clicks a button whose dialog is about a thing that has been replaced.
 func (b formsBench) refused(button, kind string) {
 	b.t.Helper()
+	b.refusedFor(button, "replaced this "+kind)
+}
+
+// refusedFor clicks a button whose dialog is about a thing that somebody else has changed.
+func (b formsBench) refusedFor(button, change string) {
+	b.t.Helper()
 	b.click(button)
-	b.shows("dialog", "somebody else has replaced this "+kind+" meanwhile")
+	b.shows("dialog", "somebody else has "+change+" meanwhile")
 	b.saved("Cancel")
 }
 
@@ -302,12 +335,14 @@ func (b formsBench) replaceBan() {
 
 // spareReplacements removes a thing and adds its name again while a dialog is open.
 func (b formsBench) spareReplacements() {
+	// A hidden page does not poll. A poll that finds no user would close the dialogs of its rules.
+	b.run(`Object.defineProperty(document, "hidden", {value: true, configurable: true}); 0`)
 	for _, x := range []struct {
 		kind, page, text string
 		add, remove      []string
 		dialogs          [][2]string
 	}{
-		{"user", "users", "Secrets", nil, nil, [][2]string{{"Edit…", "Save"}, {"New secret…", "Set the secret"}, {"Disable…", "Disable"}, {"Remove…", "Remove"}}},
+		{"user", "users", "Secrets", nil, nil, [][2]string{{"Edit…", "Save"}, {"New secret…", "Set the secret"}, {"Disable…", "Disable"}, {"Remove…", "Remove"}, {"Add rule…", "Add"}}},
 		{"history", "histories", "Kept in", []string{"--topic=twin/#"}, []string{"--force"}, [][2]string{{"Change…", "Save"}, {"Remove…", "Remove"}}},
 		{"tenant", "tenants", "Totals", nil, []string{"--force"}, [][2]string{{"Edit…", "Save"}, {"Disable…", "Disable"}}},
 	} {
@@ -324,10 +359,18 @@ func (b formsBench) spareReplacements() {
 		b.n.shoal(append([]string{x.kind, "remove", "twin"}, x.remove...)...) // fails if the dialog has removed it
 	}
 
+	b.n.shoal("user", "add", "twin")
+	b.open("#/users/twin", "Secrets")
+	b.click("Edit as YAML…")
+	b.fill("Rules, as in a rule file", `rules: [{allow: [publish], topics: ["#"]}]`)
+	b.n.shoal("user", "remove", "twin")
+	b.n.shoal("user", "add", "twin")
+	b.refused("Save", "user")
+	b.run(`delete document.hidden; document.dispatchEvent(new Event("visibilitychange"))`)
+
 	b.open("#/retained/door", "open")
 	b.click("Delete…")
-	b.gateway.Write(&packet.Publish{Topic: []byte("door"), Payload: []byte("locked"), QoS: 1, PacketID: b.gateway.NextID(), Retain: true})
-	mqtttest.Expect[*packet.Ack](b.gateway)
+	b.retain("door", "locked")
 	b.refused("Delete", "message")
 	b.shows("pre", "locked")
 	b.click("Delete…")
@@ -335,9 +378,112 @@ func (b formsBench) spareReplacements() {
 	b.shows("main", "no retained message")
 }
 
-func (b formsBench) changeRetained() {
-	b.gateway.Write(&packet.Publish{Topic: []byte("door"), Payload: []byte("shut"), QoS: 1, PacketID: b.gateway.NextID(), Retain: true})
+// spareConnector gives a connector's name to another target, which the form would show with the same settings.
+func (b formsBench) spareConnector() {
+	const keys = "Settings, as in the configuration file"
+	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer hook.Close()
+	add := func(customer string) {
+		b.n.shoal("connector", "add", "feed", "--topic=a/#", "--http="+hook.URL+"/"+customer)
+	}
+	replace := func(customer string) {
+		b.n.shoal("connector", "remove", "feed", "--force")
+		add(customer)
+	}
+	open := func(button string) {
+		b.open("#/bans", "Operators ban")
+		b.open("#/connectors/feed", "a/#")
+		b.click(button)
+	}
+	add("a")
+	open("Edit…")
+	b.find("the settings", controlOf(keys), `it.value = it.value.replace("a/#", "b/#")`)
+	replace("b")
+	b.refusedFor("Save", "changed connector feed")
+	for _, button := range []string{"Pause", "Remove"} {
+		open(button + "…")
+		replace(button)
+		b.refusedFor(button, "changed or replaced this connector")
+	}
+	open("Pause…")
+	b.saved("Pause")
+	b.shows(".tiles", "paused")
+	b.n.shoal("connector", "remove", "feed", "--force")
+}
+
+func (b formsBench) spareSecrets() {
+	const change = "changed the secrets of this user"
+	b.n.shoal("user", "add", "meter")
+	b.open("#/users/meter", "Secrets")
+	b.click("New secret…")
+	b.tick("Keep the present secret until I remove it")
+	b.n.shoal("user", "passwd", "meter", "--keep")
+	b.refusedFor("Set the secret", change)
+
+	b.click("Remove secret 2")
+	b.n.shoal("user", "retire", "meter")
+	b.refusedFor("Remove", change)
+	b.find("one secret", `!document.querySelector('[aria-label="Remove secret 1"]')`, "")
+	b.click("Remove secret 2")
+	b.shows("dialog", "The user has no other secret")
+	b.saved("Cancel")
+}
+
+// showWhatIsSaved changes a field that the user has not edited, but that gives the edited one its meaning.
+func (b formsBench) showWhatIsSaved() {
+	has := func(label, want string) {
+		b.t.Helper()
+		b.awaitResult(label, controlOf(label)+"?.value", want)
+	}
+	b.n.shoal("tenant", "add", "acme")
+	b.n.shoal("user", "add", "ann", "--tenant=acme")
+	b.open("#/users/ann", "acme")
+	b.click("Edit…")
+	b.find("the role", controlOf("Role in the console"), `it.value = "read"; it.dispatchEvent(new Event("change"))`)
+	b.n.shoal("user", "set", "ann", "--tenant=", "--description=theirs")
+	b.click("Save")
+	b.shows("dialog", "changed tenant to none")
+	has("Tenant", "")
+	has("Description", "theirs")
+	has("Role in the console", "read")
+	b.fill("Tenant", "acme") // now an edit, although the form began with it
+	b.click("Save")
+	b.click("Save mine anyway")
+	b.awaitResult("the user", `fetch("/api/v1/user?name=ann").then((r) => r.json()).then((u) => [u.tenant, u.role, u.description].join())`, "acme,read,theirs")
+	b.run(`document.querySelector("dialog")?.close()`) // a warning may keep it open
+
+	b.retain("valve", "old")
+	b.open("#/retained/valve", "old")
+	b.click("Change…")
+	b.choose("QoS", "2")
+	b.retain("valve", `{"is":"new"}`)
+	b.click("Publish")
+	b.shows("dialog", "has meanwhile changed payload")
+	has("Payload", `{"is":"new"}`)
+	has("Payload is", "json")
+	b.saved("Save mine anyway")
+	b.awaitResult("the message", `fetch("/api/v1/retained/message?topic=valve").then((r) => r.json()).then((m) => m.payload + m.qos)`, `{"is":"new"}2`)
+
+	b.gateway.Publish("plant/gateway", `{"ts":1798400000,"at":1798400000}`, 1)
+	b.n.shoal("history", "change", "plant", "--time=ts")
+	b.open("#/histories/plant", "Kept in")
+	b.click("Device and time…")
+	b.find("the zone", controlOf("Time zone"), `it.value = "Asia/Tokyo"; it.dispatchEvent(new Event("change"))`)
+	b.n.shoal("history", "change", "plant", "--time=at", "--time-zone=Europe/Berlin")
+	b.click("Save")
+	b.shows("dialog", `changed time zone to "Europe/Berlin", and time to "at"`)
+	b.awaitResult("the time", `document.querySelector('[aria-label="at is the time"]')?.checked`, "true")
+	b.saved("Save mine anyway")
+	b.shows(".facts", "at, Asia/Tokyo")
+}
+
+func (b formsBench) retain(topic, payload string) {
+	b.gateway.Write(&packet.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1, PacketID: b.gateway.NextID(), Retain: true})
 	mqtttest.Expect[*packet.Ack](b.gateway)
+}
+
+func (b formsBench) changeRetained() {
+	b.retain("door", "shut")
 	const row = `document.querySelector(".row.current .leaf")?.innerText.replace(/\s+/g, " ")`
 	b.visit("#/topics?topic=door")
 	b.awaitResult("the retained value", row, "door retained shut")

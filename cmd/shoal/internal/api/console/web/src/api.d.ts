@@ -13,6 +13,7 @@ export class Problem extends Error {
   status: number;
 }
 
+export function unconfirmed(status: number, detail: string): Problem;
 export function hasToken(): boolean;
 export function logoutPath(): string;
 export function setToken(value: string): void;

@@ -31,6 +31,12 @@ export class Problem extends Error {
   }
 }
 
+// unconfirmed is the Problem of a change whose outcome is unknown: it may be in a log already, and apply once that has a leader.
+export const unconfirmed = (status, detail) => new Problem(status, `${detail}. The change may still take effect, so check before you repeat it`);
+
+// These are sent with POST, but change nothing that the user could check.
+const queries = /\/(login|connector\/test|history\/preview|retained\/previews|rules\/check)$/;
+
 // patience is how long a request may take, in milliseconds. A node answers within 18 s, if only to
 // say that it cannot, but one that is frozen keeps the connection and says nothing.
 const patience = 20_000;
@@ -47,6 +53,8 @@ async function send(method, path, params, { body, signal } = {}) {
   const headers = { ...authorization(), Accept: "application/json" }; // a login proxy then answers 401, and does not redirect
   if (body) headers["Content-Type"] = "application/json";
   const late = AbortSignal.timeout(patience);
+  const isChange = method !== "GET" && !queries.test(path) && !body?.dry_run;
+  const problem = (status, why) => (isChange && (status === 0 || status >= 500) ? unconfirmed(status, why) : new Problem(status, why));
   let answer, text;
   try {
     answer = await fetch(`${path}${query.size ? `?${query}` : ""}`, {
@@ -55,19 +63,19 @@ async function send(method, path, params, { body, signal } = {}) {
     text = await answer.text();
   } catch (err) {
     if (signal?.aborted) throw err;
-    throw new Problem(0, "the node does not answer");
+    throw problem(0, "the node does not answer");
   }
   proxyLogout = answer.headers.get("Shoal-Logout-Path") ?? proxyLogout;
   if (answer.ok) return JSON.parse(text);
   if (answer.status === 401 && !path.endsWith("/login")) dispatchEvent(new Event("refused"));
   const status = `${answer.status} ${answer.statusText}`.trim();
-  throw new Problem(answer.status, detail(text) ?? (answer.status >= 502 ? `the proxy reaches no node (${status})` : status));
+  throw problem(answer.status, detail(text) ?? (answer.status >= 502 ? `the proxy reaches no node (${status})` : status));
 }
 
-// detail returns what is wrong, if the API says so: something else may have answered.
+// detail returns what is wrong, if the API says so: something else may have answered. Several reasons get one line.
 export function detail(text) {
   try {
-    return JSON.parse(text).detail;
+    return JSON.parse(text).detail?.replaceAll("\n", "; ");
   } catch {
     return undefined;
   }
@@ -87,6 +95,6 @@ export async function remove(path, params) {
     cursor = page.next;
     if (!cursor) break;
   }
-  if (missing.length) throw new Problem(503, `${leaderless(missing)}, the others are done`);
+  if (missing.length) throw unconfirmed(503, `${leaderless(missing)}, the others are done`);
   return note;
 }

@@ -4,7 +4,7 @@ import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Compare, maxCompared } from "./compare.tsx";
 import { shown } from "./decode.ts";
 import { FieldChart, maxLines, type Source } from "./field_chart.tsx";
-import { fieldsOf, fullName, isAlias, measured } from "./fields.ts";
+import { fieldsOf, fullName, isAlias, measured, partsOf } from "./fields.ts";
 import { FormDialog, Input, type Values } from "./form.tsx";
 import { list, seconds } from "./format.js";
 import { AddHistory } from "./histories.tsx";
@@ -14,7 +14,7 @@ import { type Message, useMessages } from "./messages.ts";
 import type { History, HistoryPage, ReadingRow } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
 import { Notice, Stale } from "./parts.jsx";
-import { hasKey, keeping, newestOf, oldestOf, useHistories } from "./past.ts";
+import { hasKey, keeping, matches, newestOf, oldestOf, useHistories } from "./past.ts";
 import { covering, hour, paramsOf, presets, type Range, rangeOf, shifted, zoomed } from "./range.ts";
 import { useReadings } from "./reading_poll.ts";
 import { maxRows } from "./reading_view.ts";
@@ -25,6 +25,10 @@ const maxChoices = 200;
 const maxCharts = 8;
 
 const isKeyed = (histories: History[], topic: string, key: "device" | "time"): boolean => keeping(histories, topic).some((h) => hasKey(h, topic, key));
+
+// keyPaths returns the members that the histories of a topic take for its device or its time.
+const keyPaths = (histories: History[], topic: string): string[] => keeping(histories, topic)
+  .flatMap((h) => [h, ...h.for_topics?.filter((k) => matches(k.filter, topic)) ?? []]).flatMap((k) => [...partsOf(k.device ?? []), ...k.time ?? []]);
 
 // useFields returns as figures the fields that have had a number in the messages, or have one in the topic's rows: a device may
 // send only what has changed. A history may name them otherwise, by its keys or by a birth of Sparkplug B that the messages
@@ -77,7 +81,7 @@ export function Charts({ topic, messages, current, histories, now: clock, params
 
   // The first message with a number decides what is shown until the user chooses.
   const first = useRef<{ field: string; age: number }>(undefined);
-  const field = first.current ? undefined : measured(figures)[0];
+  const field = first.current ? undefined : measured(figures, keyPaths(all, topic))[0];
   if (current && field !== undefined && (histories.data ?? histories.error)) first.current = { field, age: clock - (lastSampled(rows, field) ?? current.time) };
   const fields = (chartsOf(params, topic.startsWith("spBv1.0/")) ?? (first.current ? [first.current.field] : [])).slice(0, maxCharts);
   const change = (other: RouteParams): void => set({ charts: JSON.stringify(fields), fields: "", ...other });

@@ -1,12 +1,11 @@
 // The forms that add, edit and remove a connector that is defined in the cluster.
-import type { ComponentChildren, VNode } from "preact";
+import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { type Answer, get, post, type PostPath } from "./api.js";
 import { Preview } from "./connector_preview.tsx";
-import { type Editable, saveEdits } from "./edit.ts";
 import { Check, FormDialog, Input, messageOf, Question, type Values } from "./form.tsx";
 import { href } from "./hooks.js";
-import type { ConnectorDefinition, ConnectorDraft } from "./model.ts";
+import type { Connector, ConnectorDefinition, ConnectorDraft } from "./model.ts";
 import { FromFile, type Origin } from "./origin.tsx";
 import { Field, Notice } from "./parts.jsx";
 import { sameConnector } from "./same.ts";
@@ -140,17 +139,11 @@ export function EditConnector({ name, origin, topics = [], close }: { name: stri
   const [stored, setStored] = useState<{ data?: ConnectorDefinition; error?: string }>({});
   // It is read once, so that it stays what the user has seen.
   useEffect(() => void get("connector/definition", { name }).then((data) => setStored({ data }), (e) => setStored({ error: messageOf(e) })), [name]);
-  const edit = async (v: Values): Promise<ComponentChildren> => {
+  // Any change since is refused, without the question of saveEdits: the form cannot show where the stored secrets now lead.
+  const edit = async (v: Values): Promise<undefined> => {
     if (!stored.data) throw new Error("The definition has not been read");
-    // A new secret must not go to a target that somebody else has set meanwhile.
-    const editable: Editable<ConnectorDefinition, { settings: string; secrets: string }> = {
-      read: () => get("connector/definition", { name }), fieldsOf: (d) => ({ settings: d.yaml, secrets: "" }), together: ["settings", "secrets"],
-    };
-    const typed = { settings: v.text("yaml"), secrets: Object.keys(draftOf(v).files ?? {}).join() };
-    return saveEdits(editable, stored.data, typed, async (edited, revision) => {
-      if (Object.keys(edited).length > 0) await send("connector/edit", v, { revision, no_check: v.text("no-check") !== "" });
-      return undefined;
-    });
+    const isEdited = v.text("yaml") !== stored.data.yaml || Object.keys(draftOf(v).files ?? {}).length > 0;
+    if (isEdited) await send("connector/edit", v, { revision: stored.data.revision, no_check: v.text("no-check") !== "" });
   };
   return (
     <FormDialog title={`Edit ${name}`} action="Save" submit={edit} close={close}>
@@ -162,12 +155,11 @@ export function EditConnector({ name, origin, topics = [], close }: { name: stri
   );
 }
 
-export function RemoveConnector({ name, origin, clashes, close }: { name: string; origin: Origin; clashes: boolean; close: () => void }): VNode {
-  // A connector whose definition cannot be read must still be removable.
-  const [definition] = useState(() => get("connector/definition", { name }).catch(() => undefined));
+export function RemoveConnector({ seen, origin, close }: { seen: Connector; origin: Origin; close: () => void }): VNode {
+  const { name } = seen;
+  const clashes = Boolean(seen.clashes_on);
   const remove = async (v: Values): Promise<undefined> => {
-    const seen = await definition;
-    if (seen) await sameConnector(seen);
+    await sameConnector(seen);
     await post("connector/remove", { name, force: v.text("force") !== "" });
     location.hash = href("connectors");
   };

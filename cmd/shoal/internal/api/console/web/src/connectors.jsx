@@ -9,6 +9,7 @@ import { Badge, Confirm, Notice, Page, Scroll, Stale, Tile } from "./parts.jsx";
 import { Queue } from "./queued.tsx";
 import { bytesOfLimit, ofLimit } from "./queue.ts";
 import { may } from "./role.ts";
+import { sameConnector } from "./same.ts";
 import { Th, useSort } from "./table.tsx";
 
 // A connector without a kind has no definition at all.
@@ -81,18 +82,23 @@ export function Connectors() {
 
 export function Connector({ route: { item: name } }) {
   const poll = usePoll((signal) => get("connector", { name }, signal), 3000, [name]);
-  const [asked, setAsked] = useState();
+  // A dialog is about the connector as it was when the dialog opened.
+  const [{ asked, seen }, setDialog] = useState({});
   const c = poll.data;
-  const close = () => (setAsked(), poll.reload());
+  const ask = (question) => setDialog({ asked: question, seen: c });
+  const close = () => (setDialog({}), poll.reload());
   const actions = c && (
     <>
-      {c.state !== "paused" && may("operate") && <button onClick={() => setAsked("pause")}>Pause…</button>}
-      {(c.state === "paused" || c.alarm) && may("operate") && <button onClick={() => setAsked("resume")}>Resume…</button>}
-      {c.in_cluster && !c.clashes_on && may("admin") && <button onClick={() => setAsked("edit")}>Edit…</button>}
-      {c.in_cluster && may("admin") && <button onClick={() => setAsked("remove")}>Remove…</button>}
+      {c.state !== "paused" && may("operate") && <button onClick={() => ask("pause")}>Pause…</button>}
+      {(c.state === "paused" || c.alarm) && may("operate") && <button onClick={() => ask("resume")}>Resume…</button>}
+      {c.in_cluster && !c.clashes_on && may("admin") && <button onClick={() => ask("edit")}>Edit…</button>}
+      {c.in_cluster && may("admin") && <button onClick={() => ask("remove")}>Remove…</button>}
     </>
   );
-  const steer = async () => void (await post(asked === "pause" ? "connector/pause" : "connector/resume", { name }));
+  const steer = async () => {
+    await sameConnector(seen);
+    await post(asked === "pause" ? "connector/pause" : "connector/resume", { name });
+  };
   return (
     <Page title={visible(name)} intro={<><a href={href("connectors")}>All connectors</a>{c?.topics && <>. It gets the messages of {visible(list(c.topics))}.</>}</>} actions={actions}>
       <Stale {...poll} />
@@ -115,7 +121,7 @@ export function Connector({ route: { item: name } }) {
         </>
       )}
       {asked === "edit" && <EditConnector name={name} origin={originOf(c)} topics={c?.topics} close={close} />}
-      {asked === "remove" && <RemoveConnector name={name} origin={originOf(c)} clashes={Boolean(c?.clashes_on)} close={close} />}
+      {asked === "remove" && <RemoveConnector seen={seen} origin={originOf(seen)} close={close} />}
       {(asked === "pause" || asked === "resume") && (
         <Confirm title={`${asked === "pause" ? "Pause" : "Resume"} ${name}?`} action={asked === "pause" ? "Pause" : "Resume"} run={steer} close={close}>
           <p>{asked === "pause" ? "It queues its messages until it is resumed." : "It writes its queued messages."}</p>

@@ -1,5 +1,6 @@
 // The chart of one field, with a line for each topic, and for each device of a gateway.
 import type { VNode } from "preact";
+import { useMemo } from "preact/hooks";
 import { csv } from "./csv.ts";
 import { shown } from "./decode.ts";
 import { fullName, rowName } from "./fields.ts";
@@ -68,7 +69,7 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
   const stored = sources.filter((s): s is Source & { history: History } => s.history !== undefined);
   const past = usePast(stored, field, device, range, from);
   const labels = labelsOf(sources.map((s) => s.topic));
-  const lines = sources.flatMap((s, n) => {
+  const found = sources.flatMap((s, n) => {
     const label = labels[n] ?? "";
     const live = s.live.filter((m) => m.time >= from && m.time <= to);
     if (!s.history) return [{ row: s.topic, label, points: pointsOf(live, field), faults: faultsOf(live, field) }];
@@ -76,8 +77,12 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
       const own = device ? "" : shown(row.slice(s.topic.length + 1), 80);
       return { row, label: !own ? label : sources.length > 1 ? `${label}#${own}` : own, points: past.points.get(row) ?? [], faults: past.faults.filter((f) => f.row === row).map((f) => f.time) };
     });
-  }).map((line, n) => ({ ...line, colour: `--series-${n % colours + 1}` }));
-  const isEmpty = lines.every((l) => l.points.length === 0);
+  });
+  const isEmpty = found.every((l) => l.points.length === 0);
+  // A row keeps its colour when a zoom hides others. The lone line of an empty chart may only stand in for devices, and reserves none.
+  const order = useMemo(() => new Map<string, number>(), [field, device, JSON.stringify(sources.map((s) => s.topic))]);
+  if (!isEmpty || found.length > 1) for (const { row } of found) order.set(row, order.get(row) ?? order.size);
+  const lines = found.map((line) => ({ ...line, colour: `--series-${(order.get(line.row) ?? 0) % colours + 1}` }));
   const faults = lines.flatMap((l) => l.faults);
   const items = [...new Set(lines.flatMap((l) => mixedItems(l.points)))];
   const exportCSV = (): void => save("chart.csv", csv(["topic", "field", "start", "count", "min", "mean", "max"],

@@ -26,9 +26,15 @@ const itemValue = /^(v|vb|vs|val|value|body)$/i;
 // isBookkeeping matches the fields that number, date or describe a value. Nobody opens a topic to see those.
 const isBookkeeping = (field: string): boolean => numbering.test(field) || ofProtocols.test(field) || ofItems.test(field);
 
-// measured leaves the bookkeeping out, unless there is nothing else.
-export function measured(fields: string[]): string[] {
-  const rest = fields.filter((f) => !isBookkeeping(f));
+// partsOf splits a device of several members, such as deviceId+ch.
+export const partsOf = (device: string[]): string[] => [...new Set(device.flatMap((path) => path.match(/(?:\\.|[^+\\])+/gs) ?? []))];
+
+// pathOf leaves out the items of lists, as the device and the time of a history do.
+const pathOf = (field: string): string => JSON.stringify(stepsOf(field).filter((s) => !s.isKey && !/^\d+$/.test(s.text)).map((s) => s.text));
+
+// measured leaves out the bookkeeping and the members at the paths in keys, unless there is nothing else.
+export function measured(fields: string[], keys: string[] = []): string[] {
+  const rest = fields.filter((f) => !isBookkeeping(f) && !keys.some((key) => pathOf(key) === pathOf(f)));
   return rest.length ? rest : fields;
 }
 

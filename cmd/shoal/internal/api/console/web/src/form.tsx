@@ -10,12 +10,21 @@ import { notes } from "./text.tsx";
 // listOf splits a text, and drops the spaces around the parts.
 export const listOf = (text: string, separator: string): string[] => text.split(separator).map((part) => part.trim()).filter(Boolean);
 
-// Values reads the fields of a form by their names.
+// Values reads and sets the fields of a form by their names.
 export class Values {
   readonly #data: FormData;
 
-  constructor(form: HTMLFormElement) {
+  constructor(readonly form: HTMLFormElement) {
     this.#data = new FormData(form);
+  }
+
+  // set changes a field on the screen too. A list gets the option if it lacks it.
+  set(name: string, text: string): void {
+    const field = this.form.elements.namedItem(name) as HTMLInputElement | HTMLTextAreaElement | HTMLSelectElement;
+    if (field instanceof HTMLSelectElement && ![...field.options].some((o) => o.value === text)) field.add(new Option(text));
+    field.value = text;
+    field.dispatchEvent(new Event("change"));
+    this.#data.set(name, text);
   }
 
   text(name: string): string {

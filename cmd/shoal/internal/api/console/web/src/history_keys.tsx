@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { shown } from "./decode.ts";
 import { saveEdits } from "./edit.ts";
-import { fullName, rowName, textOf } from "./fields.ts";
+import { fullName, partsOf, rowName, textOf } from "./fields.ts";
 import { FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count, plural, seconds } from "./format.js";
 import { usePoll } from "./hooks.js";
@@ -39,21 +39,23 @@ function Inherited({ history, filter, own }: { history: History; filter: string;
 
 const fieldsOf = (k: Required<Keys>): Record<keyof Keys, string> => ({ device: k.device.join(" or "), time: k.time.join(" or "), time_format: k.time_format, time_zone: k.time_zone });
 
-// saveKeys saves what is picked for the topics of a filter.
-function saveKeys(seen: History, filter: string, picked: Keys): Promise<ComponentChildren> {
+// saveKeys saves what is picked for the topics of a filter. It passes the present history to show, for the case that it has to ask.
+function saveKeys(seen: History, filter: string, picked: Keys, show: (now: History) => void): Promise<ComponentChildren> {
   const { name } = seen;
   const keys = { ...savedKeys(seen, filter), ...picked };
+  const read = async (): Promise<History> => {
+    const now = await sameHistory(seen);
+    show(now);
+    return now;
+  };
   return saveEdits(
-    { read: () => sameHistory(seen), fieldsOf: (h) => fieldsOf(savedKeys(h, filter)), together: ["time", "time_format", "time_zone"] }, seen, fieldsOf(keys),
+    { read, fieldsOf: (h) => fieldsOf(savedKeys(h, filter)), together: ["time", "time_format", "time_zone"] }, seen, fieldsOf(keys),
     async (edited, revision) => {
       if (Object.keys(edited).length === 0) throw new Error("There is nothing to save: these topics have this device and time already");
       return void await post("history/change", { name, for: filter, revision, ...Object.fromEntries(Object.entries(keys).filter(([key]) => key in edited)) });
     },
   );
 }
-
-// partsOf splits a device of several members, such as deviceId+ch.
-const partsOf = (device: string[]): string[] => [...new Set(device.flatMap((path) => path.match(/(?:\\.|[^+\\])+/gs) ?? []))];
 
 // The node counts the values of a member only so far.
 const maxValues = 100;
@@ -76,19 +78,19 @@ export function KeysDialog({ close, ...initial }: { history: string; filter: str
   const keys = { ...savedKeys(seen, filter), ...picked };
   const change = { name, for: filter, ...picked };
   const pick = (more: Keys): void => setPicked({ ...picked, ...more });
-  const preview = usePoll(() => post("history/preview", change), never, [JSON.stringify(change)]);
+  const preview = usePoll(() => post("history/preview", change), never, [JSON.stringify(change), JSON.stringify(keys)]);
   const [last, setLast] = useState<HistoryPreview>(); // the members stay while the next preview is on its way
   if (preview.data && preview.data !== last) setLast(preview.data);
   const save = async (v: Values): Promise<ComponentChildren> => {
     if (!seen) throw history.error ?? new Error("The history has not been read yet");
-    return saveKeys(seen, v.text("filter"), picked);
+    return saveKeys(seen, v.text("filter"), picked, setSeen);
   };
   return (
     <FormDialog title={`Device and time in history ${name}`} action="Save" submit={save} close={close}>
       <Input onKeyDown={previewOnEnter} label="For the topics of this Topic Filter" name="filter" placeholder="all topics of the history" defaultValue={initial.filter} wide
         onChange={(e) => setFilter(e.currentTarget.value)} />
       <FromFile of={history.data} />
-      {filter && history.data && <Inherited history={history.data} filter={filter} own={keys} />}
+      {filter && seen && <Inherited history={seen} filter={filter} own={keys} />}
       {last?.messages === 0 && <Notice>No recent message matches. The device and the time do not apply to Sparkplug B.</Notice>}
       {last?.payload !== undefined && <>
         <p class="hint">The last payload, on <bdi class="id">{shown(last.topic ?? "")}</bdi>:</p>

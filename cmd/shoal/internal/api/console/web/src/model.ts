@@ -1397,6 +1397,7 @@ export interface Connector {
   differs_on?: string[];
   missing_on?: string[];
   in_cluster?: boolean;
+  revision?: string;
   managed_by?: string;
   clashes_on?: string[];
 }

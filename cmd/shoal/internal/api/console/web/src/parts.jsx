@@ -101,7 +101,7 @@ export function Confirm({ title, action, danger, run, close, children }) {
     <dialog ref={dialog} onClose={close} aria-labelledby="dialog-title">
       <h2 id="dialog-title">{title}</h2>
       {state.done ? <div role="status">{state.done}</div> : children}
-      {state.error && <Notice tone="bad">The request failed: {state.error.message}.</Notice>}
+      {state.error && <Notice tone="bad">{state.error.message}.</Notice>}
       <div class="buttons">
         <button onClick={() => dialog.current.close()}>{state.done || !action ? "Close" : "Cancel"}</button>
         {action && !state.done && <button class={danger ? "danger" : "primary"} disabled={state.running} onClick={go}>{action}</button>}

@@ -58,11 +58,17 @@ function fieldsOf(m: RetainedMessage): Record<"payload" | "form" | "qos", string
 export function ChangeRetained({ message, close }: { message: RetainedMessage; close: () => void }): VNode {
   const [seen] = useState(message); // the page behind the dialog moves on
   const { topic } = seen;
-  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read: () => get("retained/message", { topic }), fieldsOf, together: ["payload", "form", "qos"] }, seen, v, async () => {
+  const [latest, setLatest] = useState(message);
+  const read = async (): Promise<RetainedMessage> => {
+    const now = await get("retained/message", { topic });
+    setLatest(now);
+    return now;
+  };
+  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read, fieldsOf, together: ["payload", "form", "qos"] }, seen, v, async () => {
     if (!(v.text("form") === "hex" ? v.text("payload").trim() : v.text("payload"))) throw new Error("An empty payload would delete the message: use Delete for that");
     return void await post("publish", { topic, qos: Number(v.text("qos")), retain: true, ...payloadOf(v.text("form"), v.text("payload")) });
   });
-  const hasProperties = seen.expires_seconds !== undefined || Object.keys(seen.properties ?? {}).length > 0;
+  const hasProperties = latest.expires_seconds !== undefined || Object.keys(latest.properties ?? {}).length > 0;
   return (
     <FormDialog title="Change this retained message" action="Publish" submit={save} close={close}>
       <PayloadFields {...fieldsOf(seen)} />

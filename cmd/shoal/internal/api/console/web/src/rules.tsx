@@ -7,10 +7,11 @@ import { saveEdits } from "./edit.ts";
 import { change, Check, Choice, FormDialog, Input, messageOf, type Values } from "./form.tsx";
 import { count } from "./format.js";
 import { href, type Route, usePoll } from "./hooks.js";
-import type { Rule, RuleFile, RuleList, UserGroup } from "./model.ts";
+import type { Rule, RuleFile, RuleList, User, UserGroup } from "./model.ts";
 import { FileBadge, FromFile } from "./origin.tsx";
 import { Badge, Confirm, Field, More, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
+import { sameUser } from "./same.ts";
 import { type Columns, Th, useTable } from "./table.tsx";
 import { notes } from "./text.tsx";
 
@@ -64,30 +65,32 @@ export const GroupRules = ({ route: { item: group = "" } }: { route: Route }): V
 );
 
 // A question keeps the list that the user saw, so a change by somebody else meanwhile is refused and not overwritten.
-type Question = { list: RuleList } & ({ kind: "add" | "text" | "default" } | { kind: "remove"; position: number });
+// It keeps the list's user too, because equal lists have the same revision.
+type Question = { list: RuleList; user?: User } & ({ kind: "add" | "text" | "default" } | { kind: "remove"; position: number });
 
-// RuleTable shows and changes one list of rules. said has the warnings that the page shows already.
-export function RuleTable({ title, owner, said }: { title: string; owner: Owner; said?: string }): VNode {
+// RuleTable shows and changes one list of rules. user is its owner, if that is a user, whose warnings the page shows already.
+export function RuleTable({ title, owner, user }: { title: string; owner: Owner; user?: User }): VNode {
   const { data: list, error, at, reload } = usePoll((signal) => get("rules", { ...owner }, signal), 5000, [owner.user, owner.group]);
   const [asked, setAsked] = useState<Question>();
   const [move, setMove] = useState<{ result?: RuleList; failure?: string }>({});
   const moveUp = ({ rules, revision }: RuleList, i: number): void => {
     const moved = rules.toSpliced(i - 1, 2, ...rules.slice(i - 1, i + 1).reverse());
-    void post("rules", { ...owner, rules: moved, revision }).then((result) => setMove({ result }), (e) => setMove({ failure: messageOf(e) })).then(reload);
+    void Promise.resolve(user && sameUser(user)).then(() => post("rules", { ...owner, rules: moved, revision }))
+      .then((result) => setMove({ result }), (e) => setMove({ failure: messageOf(e) })).then(reload);
   };
   return (
     <section class="rules">
       <header class="section">
         <h2>{title}</h2>
         {list && may("admin") && <div class="actions">
-          <button onClick={() => setAsked({ kind: "text", list })}>Edit as YAML…</button>
-          <button onClick={() => setAsked({ kind: "add", list })}>Add rule…</button>
+          <button onClick={() => setAsked({ kind: "text", list, user })}>Edit as YAML…</button>
+          <button onClick={() => setAsked({ kind: "add", list, user })}>Add rule…</button>
         </div>}
       </header>
       <Stale error={error} at={at} />
       {!owner.user && <FromFile of={list} />}
       {move.failure && <Notice tone="bad">{move.failure}.</Notice>}
-      {notes(move.result?.revision === list?.revision ? move.result?.note : list?.note, said)}
+      {notes(move.result?.revision === list?.revision ? move.result?.note : list?.note, user?.note)}
       {list?.rules.length === 0 && <p class="muted">None.</p>}
       {list && list.rules.length > 0 && <Scroll label={`${title}, in order`}>
         <table>
@@ -98,7 +101,7 @@ export function RuleTable({ title, owner, said }: { title: string; owner: Owner;
               <RuleCells rule={rule} />
               <td class="controls">
                 {i > 0 && may("admin") && <button class="quiet" aria-label={`Move rule ${i + 1} up`} onClick={() => moveUp(list, i)}>Up</button>}
-                {may("admin") && <button class="quiet" aria-label={`Remove rule ${i + 1}`} onClick={() => setAsked({ kind: "remove", position: i + 1, list })}>Remove…</button>}
+                {may("admin") && <button class="quiet" aria-label={`Remove rule ${i + 1}`} onClick={() => setAsked({ kind: "remove", position: i + 1, list, user })}>Remove…</button>}
               </td>
             </tr>
           ))}</tbody>
@@ -156,7 +159,10 @@ function ruleOf(v: Values): Rule {
 
 function RuleDialog({ question: q, owner, close }: { question: Question; owner: Owner; close: () => void }): VNode {
   // A position is one in the list that the user has seen, so any change since is a conflict.
-  const save = (path: PathOf<"post", RuleList>, fields: object): Promise<VNode | undefined> => change(path, { ...owner, revision: q.list.revision, ...fields });
+  const save = async (path: PathOf<"post", RuleList>, fields: object): Promise<VNode | undefined> => {
+    if (q.user) await sameUser(q.user);
+    return change(path, { ...owner, revision: q.list.revision, ...fields });
+  };
   const edit = (v: Values, field: string, textOf: (list: RuleList) => string, requestOf: (text: string) => object): Promise<ComponentChildren> => (
     saveEdits({ read: () => get("rules", { ...owner }), fieldsOf: (list) => ({ [field]: textOf(list) }) }, q.list, v, async (edited, revision) => (
       edited[field] === undefined ? undefined : save("rules", { revision, ...requestOf(edited[field]) })

@@ -1,7 +1,7 @@
 // The form for the queue limits of an offline session.
 import type { ComponentChildren, VNode } from "preact";
 import { useState } from "preact/hooks";
-import { get, post } from "./api.js";
+import { get, post, unconfirmed } from "./api.js";
 import { given, saveEdits } from "./edit.ts";
 import { Choice, FormDialog, Input, type Values } from "./form.tsx";
 import { leaderless } from "./format.js";
@@ -41,7 +41,7 @@ export function SessionLimits({ session, close }: { session: SessionDetails; clo
       client, revision, queue_overflow: edited.policy, max_queued_messages: given(edited.maximum_messages, Number),
       max_queued_bytes: given(edited.maximum_size, (text) => (text.trim() ? parseSize("Maximum size", text) : 0)),
     });
-    if (missing) throw new Error(`Nothing was saved: ${leaderless(missing)}`);
+    if (missing) throw unconfirmed(503, leaderless(missing));
     return undefined;
   });
   return (

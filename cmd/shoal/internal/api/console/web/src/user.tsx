@@ -11,7 +11,7 @@ import { FromFile } from "./origin.tsx";
 import { Confirm, Notice, Page, Scroll, Stale } from "./parts.jsx";
 import { may } from "./role.ts";
 import { RuleTable } from "./rules.tsx";
-import { sameSecret, sameUser } from "./same.ts";
+import { sameSecrets, sameUser } from "./same.ts";
 import { Ago, date, notes } from "./text.tsx";
 import { changeUser, editUser, UserFields, UserNotes } from "./user_form.tsx";
 import { Credentials, Groups, Password, State } from "./users.tsx";
@@ -48,7 +48,7 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
           <dt>Created</dt><dd>{date(user.created)}</dd>
         </dl>
         <div class="columns"><UserDevices name={name} /><Secrets user={user} changed={reload} /></div>
-        <RuleTable title="Rules of this user" owner={{ user: name }} said={user.note} />
+        <RuleTable title="Rules of this user" owner={{ user: name }} user={user} />
         {user.limits && <Limits limits={user.limits} />}
         <AccessCheck user={name} />
       </>}
@@ -60,13 +60,13 @@ export function User({ route: { item: name = "" } }: { route: Route }): VNode {
 function Dialog({ question, user, close }: { question: Question; user: Account; close: () => void }): VNode {
   const { name } = user;
   const newSecret = async (v: Values): Promise<VNode> => {
-    await sameUser(user);
+    await sameSecrets(user);
     return <Credentials result={await post("user/secret", { name, password: v.optional("password"), keep: v.text("keep") !== "" })} />;
   };
   const removeUser = async (v: Values): Promise<VNode | undefined> => {
     await sameUser(user);
     const note = await remove("users", { name, delete_sessions: v.optional("sessions") });
-    return note ? <><p>The user is removed.</p><UserNotes name={name} note={note} /></> : undefined;
+    return note ? <><p>The user is removed.</p><UserNotes user={user} note={note} /></> : undefined;
   };
   const toggle = user.disabled ? "Enable" : "Disable";
   switch (question) {
@@ -161,8 +161,8 @@ function Secrets({ user, changed }: { user: Account; changed: () => void }): VNo
       </Scroll>}
       {asked && (
         <Confirm title="Remove this secret?" action="Remove" danger close={() => { setAsked(undefined); changed(); }}
-          run={() => sameSecret(asked.of, asked.id).then(() => change("user/secret/remove", { name: user.name, id: asked.id }))}>
-          <p>Clients that logged in with it are disconnected.{user.secrets.length === 1 && " The user has no other secret."}</p>
+          run={() => sameSecrets(asked.of).then(() => change("user/secret/remove", { name: user.name, id: asked.id }))}>
+          <p>Clients that logged in with it are disconnected.{asked.of.secrets.length === 1 && " The user has no other secret."}</p>
         </Confirm>
       )}
     </section>

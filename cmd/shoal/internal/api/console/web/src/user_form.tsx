@@ -48,8 +48,8 @@ export function UserFields({ user }: { user?: User }): VNode {
 
 // changeUser keeps its dialog open if the change has warnings.
 export async function changeUser(change: UserChange): Promise<VNode | undefined> {
-  const { note } = await post("user/change", change);
-  return note ? <><p>The change is saved.</p><UserNotes name={change.name} note={note} /></> : undefined;
+  const { user, note } = await post("user/change", change);
+  return note ? <><p>The change is saved.</p><UserNotes user={user} note={note} /></> : undefined;
 }
 
 export function editUser(user: User, v: Values): Promise<ComponentChildren> {
@@ -66,7 +66,8 @@ const sessionAdvice = /\. To delete them, run shoal session delete --user NAME/;
 const maxOfferedGroups = 10;
 
 // UserNotes shows the warnings about a user.
-export function UserNotes({ name, note = "" }: { name: string; note?: string }): VNode {
+export function UserNotes({ user, note = "" }: { user: User; note?: string }): VNode {
+  const { name } = user;
   const [state, setState] = useState<{ running?: boolean; done?: string; error?: string }>({});
   const lacksGroup = groupAdvice.test(note);
   const groups = usePoll(async (signal) => (lacksGroup ? (await get("groups", { limit: 1000 }, signal)).items.filter((g) => g.rule_count > 0) : []), 60_000, [lacksGroup]);
@@ -77,7 +78,7 @@ export function UserNotes({ name, note = "" }: { name: string; note?: string }):
     }}>{label}</button>
   );
   const join = async (group: string): Promise<unknown> => {
-    const { groups = [], revision } = await get("user", { name });
+    const { groups = [], revision } = await sameUser(user);
     return post("user/change", { name, revision, groups: [...groups, group] });
   };
   const offers = [

@@ -96,7 +96,7 @@ export function Credentials({ result: { user, secret, note } }: { result: UserRe
         Copy the password now: it is shown only once. {isSecureContext && <button type="button" onClick={copy}>{copied ? "Copied" : "Copy"}</button>}
         {copied === false && " The browser did not allow that: select the password, and copy it."}
       </Notice>}
-      <UserNotes name={user.name} note={note} />
+      <UserNotes user={user} note={note} />
     </>
   );
 }
