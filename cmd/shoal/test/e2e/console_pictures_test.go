@@ -62,7 +62,7 @@ connectors: [{name: erp, topics: [plant/+/+/data], http: {url: %q}}]
 	p.shows(".chart h2", "temp")
 	p.choose("Range", "Last 1 min")
 	p.shows(".chart", "of each 200 ms")
-	p.run("new Promise((done) => setTimeout(done, 20000))") // the chart fills, and the press cools down
+	p.run("new Promise((done) => setTimeout(done, 35000))") // the history gets older than the range, and the press cools down
 	p.picture(filepath.Join(dir, "console-chart.png"))
 
 	p.click("Devices")
