@@ -149,6 +149,6 @@ func writeErased(out io.Writer, q types.Erasure, e *types.Erased) error {
 	if len(e.KeptDirectories) > 0 {
 		fmt.Fprintf(w, "These directories have the files of bad disks, which no node wipes. Delete them: %s.\n", strings.Join(e.KeptDirectories, ", "))
 	}
-	fmt.Fprintln(w, "Backups and the targets of connectors are not covered.")
+	fmt.Fprintln(w, "Backups and the targets of connectors are not covered. Nor are other brokers, whose retained messages a bridge may bring back.")
 	return w.Flush()
 }

@@ -18,7 +18,8 @@ import (
 // entry is a message of the queue on its way to the other broker.
 type entry struct {
 	session.Delivery
-	queuedAt time.Time
+	// storedAt is earlier than queuedAt for a copy: after a restore, or of a retained message or a history.
+	queuedAt, storedAt time.Time
 	// mayBeSent: this owner or an earlier one may have sent it.
 	mayBeSent  bool
 	isFinished bool
@@ -48,7 +49,9 @@ func (r *relay) takeEntries() {
 	r.takenAt = time.Now()
 	for _, d := range r.session.Take() {
 		e := &entry{Delivery: d, queuedAt: r.takenAt.Add(-d.Age), mayBeSent: d.Seq <= r.session.Opened.SentHi}
+		e.storedAt = e.queuedAt
 		if us := d.Message.ReceivedUs; us != 0 {
+			e.storedAt = time.UnixMicro(int64(us))
 			// Age lacks the wait on this node, which began after the last call. The time of receipt alone would be too
 			// early after a restore, which has shortened the Message Expiry Interval already.
 			e.queuedAt = time.UnixMicro(max(int64(us), before.Add(-d.Age).UnixMicro()))
@@ -179,7 +182,7 @@ func dropsWhileOffline(e *entry, route *section.Route) bool {
 // isStale reports whether an entry's rule drops it. An outage spares the last retained message of a topic, or the other
 // broker would keep an older one.
 func (c *connection) isStale(e *entry, route *section.Route) bool {
-	if route.MaxAge > 0 && time.Since(e.queuedAt) > route.MaxAge {
+	if route.MaxAge > 0 && time.Since(e.storedAt) > route.MaxAge {
 		return true
 	}
 	if !dropsWhileOffline(e, route) || !e.queuedAt.Before(c.began) {

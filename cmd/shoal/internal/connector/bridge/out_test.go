@@ -78,3 +78,20 @@ func TestIncomingOrderAcrossQoS(t *testing.T) {
 		r.expectLocal("local/a Offline", "local/a Online")
 	})
 }
+
+// TestMaxAgeOfACopy: the age of a message is not that of its place in the queue.
+func TestMaxAgeOfACopy(t *testing.T) {
+	runPair(t, "max-age", faults{}, func(p *pair) {
+		p.retainHere("W/old", "old")
+		time.Sleep(11 * time.Second)
+		p.retainHere("W/young", "young")
+		p.start(Config{Out: []section.Rule{{Topic: "W/#", MaxAge: "10s"}}})
+		p.settle()
+		restored := localMessage("W/a", "restored", 1)
+		restored.ReceivedUs = uint64(time.Now().Add(-time.Minute).UnixMicro())
+		p.publish(restored)
+		p.publish(localMessage("W/a", "live", 1))
+		p.settle()
+		p.want(p.gotThere(), "young", "live")
+	})
+}

@@ -79,7 +79,7 @@ func (b *bridge) chosenNotices() (n notices) {
 	rules(b.out, "while-offline for %s: messages are dropped while the bridge is offline", func(r section.Route) bool { return r.WhileOffline == section.OfflineDrop })
 	rules(b.out, "while-offline for %s: messages of QoS 0 are dropped while the bridge is offline", func(r section.Route) bool { return r.WhileOffline == section.OfflineDropQoS0 })
 	for _, r := range b.out {
-		n.addIf(r.MaxAge > 0, target.Note, "max-age for %s: messages are dropped after %v in the queue", r.Filter, r.MaxAge)
+		n.addIf(r.MaxAge > 0, target.Note, "max-age for %s: messages are dropped once they are %v old", r.Filter, r.MaxAge)
 	}
 	return n
 }

@@ -103,7 +103,8 @@ func (all sources) noteWindow(l *List, k *keeper, q *Query) {
 	if !slices.ContainsFunc(all, func(s source) bool { return s.keeper == k && all.dependsOn(k, s.filter, q) }) {
 		return
 	}
-	if slices.ContainsFunc(k.State.Interruptions, func(p *shoalpb.HistoryPeriod) bool { return p.UntilUs > startUs }) {
+	keptUs := max(startUs, k.State.RemovedWallUs) // retention would have removed what is missing before that
+	if slices.ContainsFunc(k.State.Interruptions, func(p *shoalpb.HistoryPeriod) bool { return p.UntilUs > keptUs }) {
 		l.Problems = append(l.Problems, problem(k.name(), errInterrupted))
 	}
 	if us := k.State.RemovedWallUs; us > startUs {
