@@ -492,7 +492,7 @@ func checkQueued(f *facts) *verdict {
 	if w == nil || w.Messages == 0 {
 		return nil
 	}
-	n := messagesText(w.Messages)
+	n := f.waitingText()
 	if w.Expired == w.Messages {
 		return &verdict{Expired, fmt.Sprintf("%s of %q expired while waiting for %q, and will not be sent.", n, f.Topic, f.Client), expireLater}
 	}

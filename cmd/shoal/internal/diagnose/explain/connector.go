@@ -122,11 +122,7 @@ func checkConnectorQueue(f *facts) *verdict {
 	var waits string
 	switch {
 	case w != nil && w.Messages > 0:
-		n := messagesText(w.Messages)
-		if w.Partly {
-			n = "at least " + n
-		}
-		waits = fmt.Sprintf("Its queue has %s of %q, and %d in all. The oldest of the topic came %s ago.", n, f.Topic, s.Queued, durationText(w.Oldest))
+		waits = fmt.Sprintf("Its queue has %s of %q, and %d in all. The oldest of the topic came %s ago.", f.waitingText(), f.Topic, s.Queued, durationText(w.Oldest))
 	case s.Queued > 0 && (w == nil || w.Partly):
 		waits = fmt.Sprintf("Messages of %q are probably among the %d in its queue; the oldest of all came %s ago.", f.Topic, s.Queued, durationText(seconds(s.OldestSeconds)))
 	default:

@@ -150,6 +150,7 @@ func TestVerdict(t *testing.T) {
 		{"no acknowledgement since the message", func(f *Facts) { f.Nodes[0].Subscriber.LastAck = now.Add(-time.Hour) }, Unknown, "nothing shows"},
 		{"it may have subscribed after the message", func(f *Facts) { f.Nodes[0].Subscriber.SubscribedBy = now }, Unknown, "nothing shows"},
 		{"a part of the queue was not read", func(f *Facts) { f.Nodes[1].Paths.Waiting.Partly = true }, Unknown, "nothing shows"},
+		{"a count of a part of the queue", func(f *Facts) { f.Nodes[1].Paths.Waiting = &session.Waiting{Messages: 2, Expired: 2, Partly: true} }, Expired, "2 or more messages"},
 		{"a silent node may remember a loss", func(f *Facts) { f.Silent = []string{"d"} }, Unknown, "at node d"},
 		{"a silent node may have had the message", func(f *Facts) { f.Silent, f.Nodes[0].Published.Latest = []string{"d"}, nil }, Unknown, "at node d"},
 		{"a node of an older release may have had it", func(f *Facts) { f.Nodes[0].Published = event.Published{} }, Unknown, "at node a"},

@@ -234,6 +234,14 @@ func (f *facts) nodesWithoutRoute() (nodes []string) {
 	return nodes
 }
 
+// waitingText counts the messages of the topic in the queue, of which a long one is searched only in part.
+func (f *facts) waitingText() string {
+	if f.waiting.Partly {
+		return fmt.Sprint(f.waiting.Messages, " or more messages")
+	}
+	return messagesText(f.waiting.Messages)
+}
+
 func (f *facts) queueText() string {
 	if f.Session == nil {
 		return ""
@@ -248,7 +256,7 @@ func (f *facts) queueText() string {
 	case w.Messages == 0:
 		b.WriteString("No message of this topic waits for the client.")
 	default:
-		fmt.Fprintf(&b, "%s of this topic %s not acknowledged", messagesText(w.Messages), isOrAre(w.Messages))
+		fmt.Fprintf(&b, "%s of this topic %s not acknowledged", f.waitingText(), isOrAre(w.Messages))
 		if w.Oldest > 0 {
 			fmt.Fprintf(&b, "; the oldest came %s ago", durationText(w.Oldest))
 		}
