@@ -287,9 +287,10 @@ func (d stoppedDisk) replay(group uint32, restore func(raftgroup.Scan) error, ap
 	}
 	marker, _ := state.Marker()
 	for index, log := marker.Index+1, d.logs.Group(group); index <= last.index; index++ {
-		l, e := &raft.Log{}, &shoalpb.Entry{}
+		l := &raft.Log{}
 		if err = log.GetLog(index, l); err == nil && l.Type == raft.LogCommand {
-			if err = e.UnmarshalVT(l.Data); err == nil {
+			var e *shoalpb.Entry
+			if e, err = new(shoalpb.Decoder).Entry(l.Data); err == nil {
 				err = apply(index, e)
 			}
 		}

@@ -135,7 +135,10 @@ func (d *Decoder) proposal(p *Proposal, data []byte) error {
 		p.Batch = &Batch{}
 		return d.batch(p.Batch, batch, false)
 	}
-	return p.UnmarshalVT(data)
+	if err := p.UnmarshalVT(data); err != nil {
+		return err
+	}
+	return p.Load.Unpack()
 }
 
 // batch decodes a batch. brief: its messages alias data, and end with Reset.

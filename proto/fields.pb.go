@@ -2493,6 +2493,21 @@ func (m *Load) findUnknown() string {
 			return name
 		}
 	}
+	if m.PackedTail != nil {
+		if name := m.PackedTail.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *PackedTail) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "PackedTail"
+	}
 	return ""
 }
 

@@ -272,6 +272,8 @@ func (m *AnnounceRun) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 
 func (m *Load) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *PackedTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *LoadMessage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *LoadQueue) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -321,8 +323,6 @@ func (m *SubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.Unmarshal
 func (m *UnsubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *LoadTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *LoadRecord) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *DiskBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

@@ -43,8 +43,8 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 	replica := raftgroup.Group[*leader.Machine]{Replica: g}
 	var load *shoalpb.Load
 	if len(req.Load) > 0 {
-		load = &shoalpb.Load{}
-		if err := load.UnmarshalVT(req.Load); err != nil {
+		sent, unpacked, err := decodeLoad(req.Load)
+		if load = unpacked; err != nil {
 			return &shoalpb.LoadReply{Refused: "decode a part of a backup: " + err.Error()}
 		}
 		if s.lacksSpace(req.Group, load) {
@@ -56,7 +56,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		if err := m.Check(&shoalpb.Entry{Format: logformat.LastFormat, Proposals: []*shoalpb.Proposal{p}}); err != nil {
 			return &shoalpb.LoadReply{Refused: err.Error()}
 		}
-		if _, err := g.Commit(ctx, p); err != nil { // loading it again does no harm
+		if _, err := g.Commit(ctx, &shoalpb.Proposal{Load: sent}); err != nil { // loading it again does no harm
 			return &shoalpb.LoadReply{NotLeader: true}
 		}
 	}
@@ -74,6 +74,16 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		r.Outbox = 1
 	}
 	return r
+}
+
+// decodeLoad returns a part as it goes into the log, and as the replicas will apply it.
+func decodeLoad(data []byte) (sent, unpacked *shoalpb.Load, err error) {
+	sent = &shoalpb.Load{}
+	if err := sent.UnmarshalVT(data); err != nil || sent.PackedTail == nil {
+		return sent, sent, err
+	}
+	unpacked = proto.CloneOf(sent)
+	return sent, unpacked, unpacked.Unpack()
 }
 
 // awaitConnectors waits briefly, and reports whether the connectors of a shard that has begun a restore have stopped, and
@@ -172,6 +182,9 @@ func (t *Taker) Slots(ctx context.Context) (slots, retained []uint32) {
 	}
 	return slots, retained
 }
+
+// TakesPackedTails reports whether all nodes can apply a Load with a PackedTail.
+func (t *Taker) TakesPackedTails() bool { return t.Peers.View().Features().PackedTails }
 
 // Now returns the cluster's wall time, for Restore.Now.
 func (t *Taker) Now(ctx context.Context) time.Time {

@@ -44,4 +44,7 @@
 // The command reads the file (Restore), twice or more, and sends each record to the shard that
 // owns it in the new cluster, as a Load that is committed like any other change. See loader in
 // cluster/internal/state/shard for what a shard does with it.
+//
+// The blocks of tails and histories enter the log as the file has them, compressed: see shoalpb.PackedTail. The nodes' own
+// files cannot be the backup's, because their records have times by the old shard's clock.
 package backup

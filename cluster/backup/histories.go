@@ -126,15 +126,17 @@ func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 type historyWriter struct {
 	to   *recorder
 	from uint64 // earlier offsets are left out
-	run  *shoalpb.LoadTail
-	size int
+	run  run
+	// decoder and message are reused for each record.
+	decoder spool.Decoder
+	message shoalpb.Message
 	// next is the offset behind the run.
 	next      uint64
 	hasErased bool
 }
 
 func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
-	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: &shoalpb.LoadTail{Client: history.Session(state.Definition.Name)}}
+	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: run{client: history.Session(state.Definition.Name)}}
 	w.hasErased = state.Erased > 0
 	for _, p := range v.Parts {
 		if p.To <= w.from {
@@ -177,31 +179,25 @@ func (w *historyWriter) add(e spool.Entry) error {
 	if isGap {
 		w.next, skipped = e.Offset, 0
 	}
-	if isGap || w.size >= loadBytes {
+	if isGap || w.run.isFull() {
 		if err := w.flush(); err != nil {
 			return err
 		}
 	}
-	if len(w.run.Records) == 0 {
-		w.run.Offset = w.next
+	if w.run.count == 0 {
+		w.run.offset = w.next
 	}
 	w.next = e.Offset + 1
-	r, _, err := spool.Decode(e.Data)
+	r, _, err := w.decoder.View(e.Data, &w.message)
 	if err != nil {
 		return err
 	}
-	w.run.Records = append(w.run.Records, &shoalpb.LoadRecord{Message: shard.Remaining(r.Message, r.At, w.to.clock), WallUs: r.WallUs, Skipped: uint32(skipped)})
-	w.size += len(e.Data)
+	w.run.add(&shoalpb.LoadRecord{Message: shard.Remaining(r.Message, r.At, w.to.clock), WallUs: r.WallUs, Skipped: uint32(skipped)})
 	return nil
 }
 
 func (w *historyWriter) flush() error {
-	run, n := w.run, uint64(len(w.run.Records))
-	if n == 0 {
-		return nil
-	}
-	w.run, w.size = &shoalpb.LoadTail{Client: run.Client, First: run.First + n}, 0
-	counts := w.to.counts
-	counts.Backlog, counts.HistoryMessages = counts.Backlog+n, counts.HistoryMessages+n
-	return w.to.emit(&shoalpb.Load{Tails: []*shoalpb.LoadTail{run}})
+	count, err := w.to.emitRun(&w.run)
+	w.to.counts.HistoryMessages += count
+	return err
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/klauspost/compress/zstd"
+
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
@@ -29,7 +31,7 @@ type rows interface {
 // recorder turns the rows of one shard into the records of a backup.
 type recorder struct {
 	rows   rows
-	emit   func(*shoalpb.Load) error
+	emit   func(*shoalpb.BackupBlock) error
 	clock  uint64 // the shard's clock at the time of the copy
 	epoch  shard.Epoch
 	counts *shoalpb.BackupCounts
@@ -47,6 +49,7 @@ type recorder struct {
 	// request says which messages of histories follow.
 	request   *shoalpb.CopyRequest
 	histories []*shoalpb.HistoryState
+	encoder   *zstd.Encoder // made for the first run
 }
 
 // omitsWill reports whether a client has lost the right to its Will. That is decided here, and a backup has no
@@ -76,7 +79,7 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
 // is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoalpb.CopyRequest, emit func(*shoalpb.Load) error) (*shoalpb.BackupCounts, error) {
+func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoalpb.CopyRequest, emit func(*shoalpb.BackupBlock) error) (*shoalpb.BackupCounts, error) {
 	x := &recorder{rows: r, emit: emit, source: s, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
 	x.request, x.epoch = req, epoch
@@ -121,7 +124,7 @@ func (x *recorder) flush() error {
 	}
 	load := x.load
 	x.load, x.size = &shoalpb.Load{}, 0
-	return x.emit(load)
+	return x.emit(&shoalpb.BackupBlock{Rows: load})
 }
 
 // body returns a stored message with the rest of its Message Expiry Interval, and with its time.

@@ -54,6 +54,8 @@ type Restore struct {
 	// Replaces says that the cluster takes the place of the backup's, so that bridges continue their sessions at other brokers.
 	// A copy for a test must not do that.
 	Replaces bool
+	// PacksTails says that the cluster takes a PackedTail.
+	PacksTails bool
 	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
@@ -285,10 +287,14 @@ func (r *Restore) reduceExpiry(m *shoalpb.Message) bool {
 	if m == nil || m.ExpiryMs == nil { // the cluster refuses records without a message
 		return true
 	}
-	passed := max(0, r.backupAge.Milliseconds()) + time.Since(r.began).Milliseconds()
-	left := *m.ExpiryMs - min(*m.ExpiryMs, uint64(passed))
+	left := *m.ExpiryMs - min(*m.ExpiryMs, r.passedMs())
 	m.ExpiryMs = &left
 	return left > 0
+}
+
+// passedMs returns the time since the copy of the shard whose records are being read.
+func (r *Restore) passedMs() uint64 {
+	return uint64(max(0, r.backupAge.Milliseconds()) + time.Since(r.began).Milliseconds())
 }
 
 // arrivedExchanges leaves out the QoS 2 exchanges whose message was still on its way to other shards,

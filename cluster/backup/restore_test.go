@@ -120,7 +120,7 @@ func (list shards) retain(topic, payload string) {
 func (list shards) backup(t testing.TB) []byte {
 	t.Helper()
 	blocks := []*shoalpb.BackupBlock{{Head: &shoalpb.BackupHead{Format: Format, Id: "b", AtMs: time.Now().UnixMilli(), Shards: uint32(len(list))}}}
-	total, packer := &shoalpb.BackupCounts{}, new(packer)
+	total := &shoalpb.BackupCounts{}
 	for _, s := range list {
 		rows := s.save()
 		meta, err := readMeta(rows)
@@ -132,10 +132,9 @@ func (list shards) backup(t testing.TB) []byte {
 		if end.Heard, err = lastReceived(meta); err != nil {
 			t.Fatal(err)
 		}
-		end.Counts, err = new(Source).emitRecords(rows, meta.ClockMs, 0, &shoalpb.CopyRequest{Histories: true}, func(l *shoalpb.Load) error {
-			b, err := packer.pack(l)
+		end.Counts, err = new(Source).emitRecords(rows, meta.ClockMs, 0, &shoalpb.CopyRequest{Histories: true}, func(b *shoalpb.BackupBlock) error {
 			blocks = append(blocks, b)
-			return err
+			return nil
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -164,6 +163,7 @@ func (list shards) restoring(t testing.TB, file []byte, stop int) *Restore {
 	}
 	loads := 0
 	r := &Restore{File: bytes.NewReader(file), Contents: c, Slots: list.slots(), Retained: list.slots(), Progress: func(string) {}}
+	r.PacksTails = stop%2 != 0
 	r.Load = func(_ context.Context, group uint32, load *shoalpb.Load) (*shoalpb.LoadReply, error) {
 		if load == nil {
 			if m := list[group-1].m; m.Loading().Backup == "" {
@@ -178,8 +178,7 @@ func (list shards) restoring(t testing.TB, file []byte, stop int) *Restore {
 		s := list[group-1]
 		data, err := load.MarshalVT()
 		if err == nil {
-			load = &shoalpb.Load{}
-			err = load.UnmarshalVT(data)
+			_, load, err = decodeLoad(data)
 		}
 		if err != nil {
 			t.Fatal(err)

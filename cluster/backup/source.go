@@ -182,14 +182,10 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	if end.Heard, err = lastReceived(meta); err != nil {
 		return err
 	}
-	begun, blocks := time.Now(), new(packer)
-	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), shard.EpochOf(g.Clock().Now(), g.Clock().Wall().UnixMicro()), req, func(l *shoalpb.Load) error {
-		b, err := blocks.pack(l)
-		if err != nil {
-			return err
-		}
+	begun := time.Now()
+	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), shard.EpochOf(g.Clock().Now(), g.Clock().Wall().UnixMicro()), req, func(b *shoalpb.BackupBlock) error {
 		worked := time.Since(begun)
-		err = send(b)
+		err := send(b)
 		task.Pause(ctx, worked) // work at most half of the time, so that clients come first
 		begun = time.Now()
 		return errors.Join(err, ctx.Err())

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math"
 
-	"github.com/klauspost/compress/zstd"
-
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
@@ -20,7 +18,7 @@ type sessionTail struct {
 	row    *shoalpb.TailRow
 }
 
-// emitTails emits the records of all tails and histories, in Loads that have one LoadTail and nothing else.
+// emitTails emits the records of all tails and histories.
 func (x *recorder) emitTails() error {
 	for _, h := range x.histories {
 		if err := x.emitHistory(h); err != nil {
@@ -36,7 +34,7 @@ func (x *recorder) emitTails() error {
 }
 
 func (x *recorder) emitTail(t sessionTail, v spool.View) (err error) {
-	run, size := &shoalpb.LoadTail{Client: t.client}, 0
+	block, m := &run{client: t.client}, &shoalpb.Message{}
 	var decoder spool.Decoder
 	var data []byte
 	for offset := v.Seek(0); offset < v.End; {
@@ -46,26 +44,23 @@ func (x *recorder) emitTail(t sessionTail, v spool.View) (err error) {
 			}
 		}
 		var r spool.Record
-		size += len(data)
-		if r, data, err = decoder.Decode(data); err != nil {
+		if r, data, err = decoder.View(data, m); err != nil {
 			return err
 		}
-		size -= len(data)
 		if !r.IsErased() && !shard.IsRemoved(t.row.Marks, offset) {
-			r.Message.PublishedUs = 0 // no part of the file's format
-			run.Records = append(run.Records, &shoalpb.LoadRecord{
-				Message: shard.Remaining(r.Message, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
+			m.PublishedUs = 0 // no part of the file's format
+			block.add(&shoalpb.LoadRecord{
+				Message: shard.Remaining(m, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
 			})
 		}
 		if offset++; len(data) == 0 {
 			offset = v.Seek(offset)
 		}
-		if n := uint64(len(run.Records)); n > 0 && (size >= loadBytes || offset == v.End) {
-			if err := x.emit(&shoalpb.Load{Tails: []*shoalpb.LoadTail{run}}); err != nil {
+		if block.isFull() || offset == v.End {
+			count, err := x.emitRun(block)
+			if x.counts.Queued += count; err != nil {
 				return err
 			}
-			x.counts.Queued, x.counts.Backlog = x.counts.Queued+n, x.counts.Backlog+n
-			run, size = &shoalpb.LoadTail{Client: t.client, First: run.First + n}, 0
 		}
 	}
 	return nil
@@ -88,22 +83,4 @@ func (x *recorder) recordsAt(v spool.View, offset uint64) ([]byte, error) {
 	}
 	_, rest, _ := spool.Split(block.Data, int(offset-block.From), math.MaxInt)
 	return rest, nil
-}
-
-// packer makes blocks of what emitRecords emits. The zero value is ready. One goroutine uses it.
-type packer struct{ encoder *zstd.Encoder }
-
-func (p *packer) pack(l *shoalpb.Load) (*shoalpb.BackupBlock, error) {
-	if len(l.Tails) == 0 {
-		return &shoalpb.BackupBlock{Rows: l}, nil
-	}
-	data, err := l.Tails[0].MarshalVT()
-	if err == nil && p.encoder == nil {
-		p.encoder, err = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1),
-			zstd.WithWindowSize(loadBytes), zstd.WithLowerEncoderMem(true), zstd.WithAllLitEntropyCompression(true))
-	}
-	if err != nil {
-		return nil, err
-	}
-	return &shoalpb.BackupBlock{Tail: &shoalpb.BackupTail{Data: p.encoder.EncodeAll(data, nil), Records: uint32(len(l.Tails[0].Records))}}, nil
 }

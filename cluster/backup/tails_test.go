@@ -134,7 +134,7 @@ func TestTailsAreNotLeftOut(t *testing.T) {
 	load := r.Load
 	r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
 		if l != nil {
-			l.Tails = nil // as package compat does
+			l.Tails, l.PackedTail = nil, nil
 		}
 		return load(ctx, group, l)
 	}

@@ -83,21 +83,30 @@ func (d *Decoder) Decode(data []byte) (r Record, rest []byte, err error) {
 	return r, rest, nil
 }
 
+// View is like Decode, but decodes the message into m, which then refers to data.
+func (d *Decoder) View(data []byte, m *shoalpb.Message) (r Record, rest []byte, err error) {
+	message, rest, ok := d.decodeHead(data, &r)
+	m.Reset()
+	if r.Message = m; !ok || m.UnmarshalVTUnsafe(message) != nil {
+		return Record{}, nil, ErrRecord
+	}
+	return r, rest, nil
+}
+
 // Scan visits the records of data without copying them, until visit returns an error. Each is valid only during
 // its visit.
 func Scan(data []byte, visit func(*Record) error) error {
 	var d Decoder
-	r := Record{Message: &shoalpb.Message{}}
+	var r Record
+	m := &shoalpb.Message{}
 	for n := 0; len(data) > 0; n++ {
-		message, rest, ok := d.decodeHead(data, &r)
-		r.Message.Reset()
-		if !ok || r.Message.UnmarshalVTUnsafe(message) != nil {
-			return fmt.Errorf("record %d: %w", n, ErrRecord)
+		var err error
+		if r, data, err = d.View(data, m); err == nil {
+			err = visit(&r)
 		}
-		if err := visit(&r); err != nil {
+		if err != nil {
 			return fmt.Errorf("record %d: %w", n, err)
 		}
-		data = rest
 	}
 	return nil
 }

@@ -146,7 +146,7 @@ What clients notice:
 			}
 		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
-		r.Replaces = slots.Awaited
+		r.Replaces, r.PacksTails = slots.Awaited, slots.PackedTails
 		r.BacklogProgress = newMeter(out).backlog("restoring")
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)
