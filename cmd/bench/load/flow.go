@@ -49,6 +49,7 @@ const (
 // flow is a running Flow.
 type flow struct {
 	Flow
+	filler      filler
 	loop        *loop
 	topics      string // the beginning of all topics and Client Identifiers
 	publishers  []*publisher
@@ -127,6 +128,7 @@ func (r *flow) connect(t Target) (err error) {
 // newPublisher encodes the packet of a publisher.
 func (r *flow) newPublisher(i int, c *conn) *publisher {
 	payload := make([]byte, r.Payload)
+	r.filler.fill(payload) // the first call takes some time, which must not be measured
 	binary.BigEndian.PutUint32(payload, uint32(i))
 	p := &publisher{flow: r, conn: c}
 	if r.FanOut {
@@ -198,6 +200,7 @@ func (p *publisher) send() {
 			setTopic(p.packet[:p.topic], rand.IntN(p.flow.Filters))
 		}
 		binary.BigEndian.PutUint32(p.packet[p.header+4:], uint32(p.sent))
+		p.flow.filler.fill(p.packet[p.header+8:])
 		p.conn.send(p.packet...)
 		p.sent++
 	}
