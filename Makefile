@@ -161,6 +161,10 @@ ifdef MEASURE
 else
 	$(GO) build -trimpath -buildvcs=auto -o bin/ ./cmd/shoal ./cmd/bench
 	bin/bench $(BENCH)
+ifndef BENCH
+	$(RUNTEST) measure Commands >bin/commands.txt
+	bin/bench -render -commands bin/commands.txt
+endif
 endif
 
 # microbench runs the benchmarks of single functions.

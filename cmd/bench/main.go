@@ -46,6 +46,7 @@ func command(ctx context.Context, args []string) error {
 	docs := flags.String("docs", "docs", "the `folder` in which to write benchmarks.md")
 	list := flags.Bool("list", false, "only print the names of the scenarios")
 	render := flags.Bool("render", false, "only write the page again, from the results that are there")
+	commands := flags.String("commands", "", "with -render, take the table of commands from this `file`, the output of make bench MEASURE=Commands")
 	growth := flags.Bool("growth", false, "only print what the same load costs Shoal on 3 and on 9 nodes; -only then matches the titles of loads")
 	storms := flags.Bool("storm", false, "only print what happens when a node with 10,000 of 50,000 clients dies; -only then matches durable or clean")
 	ordinary := flags.Bool("ordinary", false, "only print what arrives of the ordinary loads of one node; -only then matches their words")
@@ -81,6 +82,9 @@ func command(ctx context.Context, args []string) error {
 		return err
 	}
 	if *render {
+		if err := r.readCommands(*commands); err != nil {
+			return err
+		}
 		return writePage(r, *docs)
 	}
 	return measureAll(ctx, o, r, *docs)

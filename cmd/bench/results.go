@@ -10,6 +10,7 @@ import (
 	"os"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/cmd/bench/load"
@@ -22,6 +23,8 @@ type results struct {
 	Machine  machine    `json:"machine"`
 	Products []measured `json:"products"` // in the order of the page
 	Runs     []run      `json:"runs"`
+	// Commands is the table of BenchmarkMeasureCommands.
+	Commands string `json:"commands,omitempty"`
 }
 
 // continueWithin is how long after its start a benchmark may get more runs. A shared machine's speed differs from day to day.
@@ -156,4 +159,20 @@ func (r *results) failure(scenario, product string) string {
 		}
 	}
 	return ""
+}
+
+// readCommands takes the table from the output of BenchmarkMeasureCommands, unless file is "".
+func (r *results) readCommands(file string) error {
+	if file == "" {
+		return nil
+	}
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	rows := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), func(line string) bool { return !strings.HasPrefix(line, "|") })
+	if r.Commands = strings.Join(rows, ""); len(rows) == 0 {
+		return fmt.Errorf("%s has no table: see there why the measurement has failed", file)
+	}
+	return nil
 }

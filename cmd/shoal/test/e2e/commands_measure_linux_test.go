@@ -21,23 +21,39 @@ import (
 )
 
 // BenchmarkMeasureCommands runs the commands that handle many things, and each route that reads, on three nodes with a tenth of
-// SHOAL_DEVICES and on three with all of them. It prints a table.
+// SHOAL_DEVICES and on three with all of them. It prints the table of docs/benchmarks.md.
 func BenchmarkMeasureCommands(b *testing.B) {
 	devices := numberFromEnv(b, "SHOAL_DEVICES", 50_000)
 	var runs []*commandRun
 	for _, count := range []int{devices / 10, devices} {
 		b.Run(fmt.Sprint(count), func(b *testing.B) {
-			r := &commandRun{t: b, c: newCluster(b, 3, 6).serve(), devices: count, costs: map[string]jobCost{}}
+			r := newCommandRun(b, count)
 			r.fill()
 			r.read()
 			r.askRoutes()
+			r.openConsole()
 			r.copy()
+			r.publishSingly()
+			r.deliver()
 			r.delete()
-			runs = append(runs, r)
+			if !b.Failed() {
+				runs = append(runs, r)
+			}
 		})
 	}
 	if len(runs) == 2 {
 		printCosts(runs[0], runs[1])
+	}
+}
+
+// BenchmarkMeasureBackup copies SHOAL_MESSAGES readings of 200 bytes from three nodes to three others. Half are in a history, and half in a queue.
+func BenchmarkMeasureBackup(b *testing.B) {
+	r := newCommandRun(b, numberFromEnv(b, "SHOAL_MESSAGES", 5_000_000)/2/readingsOfDevice)
+	r.fillReadings(sensorCount)
+	r.copy()
+	for _, job := range r.jobs {
+		c := r.costs[job]
+		b.Logf("%s: %v, with %v of processor time and at most %d MiB in a node", job, c.took.Round(time.Millisecond), c.cpu.Round(time.Millisecond), c.nodeRSS>>20)
 	}
 }
 
@@ -52,6 +68,17 @@ type commandRun struct {
 	jobs    []string // in the order in which they ran
 	costs   map[string]jobCost
 	command atomic.Int64 // the process of the job that runs, or 0
+	// tlsAddr is a listener of the first node, and ca the file that vouches for it.
+	tlsAddr, ca string
+}
+
+func newCommandRun(t testing.TB, devices int) *commandRun {
+	ca, cert, key := authority(t, t.TempDir(), time.Now().Add(time.Hour))
+	r := &commandRun{t: t, c: newCluster(t, 3, 6), devices: devices, costs: map[string]jobCost{}, tlsAddr: unusedAddr(t), ca: ca}
+	n := r.c.nodes[0]
+	n.flags = append(n.flags, "--mqtts-addr="+r.tlsAddr, "--tls-cert="+cert, "--tls-key="+key)
+	r.c.serve().awaitPreferredLeaders()
+	return r
 }
 
 type jobCost struct {
@@ -143,8 +170,12 @@ func (r *commandRun) shoal(job string, lines int, yardstick ...string) {
 // beside measures pub or sub, and the tool of Mosquitto with the same arguments.
 func (r *commandRun) beside(verb, args string, p process) {
 	r.t.Helper()
-	host, port, _ := net.SplitHostPort(r.c.nodes[0].mqtt)
-	all := append(strings.Fields(args), "-h", host, "-p", port)
+	addr, all := r.c.nodes[0].mqtt, strings.Fields(args)
+	if slices.Contains(all, "--cafile") { // it comes last
+		addr, all = r.tlsAddr, append(all, r.ca)
+	}
+	host, port, _ := net.SplitHostPort(addr)
+	all = append(all, "-h", host, "-p", port)
 	name, _, _ := strings.Cut(args, " -C")
 	p.job, p.args = "mosquitto_"+verb+" "+name, append([]string{"mosquitto_" + verb}, all...)
 	r.run(p)
@@ -155,7 +186,6 @@ func (r *commandRun) beside(verb, args string, p process) {
 // fill gives each device a user, a persistent session with a subscription, a retained message, and readings.
 func (r *commandRun) fill() {
 	t, c := r.t, r.c
-	c.awaitPreferredLeaders()
 	for _, name := range []string{"imported", "declared"} {
 		table := []byte("user,groups\n")
 		for i := range r.devices {
@@ -166,11 +196,15 @@ func (r *commandRun) fill() {
 	must(t, os.WriteFile(filepath.Join(c.dir, "plant.yaml"), []byte("users: [{table: declared.csv}]\n"), 0o600))
 	r.shoal("user import imported.csv", 0)
 	r.shoal("apply plant.yaml", 0, "user import imported.csv")
-	c.nodes[0].shoal("history", "add", "plant", "--topic=plant/#", "--max-bytes=20GiB")
-	c.read(t, "app", sensorFilter, new(readingTally)).Close()
 	r.measure("devices connect, subscribe and leave", "", 1, func() *os.ProcessState { r.connectDevices(); return nil })
-	s := newSensors(t, c, 1)
-	s.topics = r.devices
+	r.fillReadings(r.devices)
+}
+
+func (r *commandRun) fillReadings(topics int) {
+	r.c.nodes[0].shoal("history", "add", "plant", "--topic=plant/#", "--max-bytes=20GiB")
+	r.c.read(r.t, "app", sensorFilter, new(readingTally)).Close()
+	s := newSensors(r.t, r.c, 1)
+	s.topics = topics
 	r.measure("gateways publish the readings", "", 1, func() *os.ProcessState {
 		s.sendUpTo(readingsOfDevice * r.devices)
 		s.settle()
@@ -216,7 +250,9 @@ func (r *commandRun) read() {
 	readings := readingsOfDevice * r.devices
 	r.run(process{job: "version", args: []string{program, "version"}, calls: 50, lines: 1})
 	r.beside("pub", "-q 1 -t one -m 1", process{calls: 50})
+	r.beside("pub", "-q 1 -t one -m 1 --cafile", process{calls: 20})
 	r.beside("pub", "-q 1 -t many -l", process{input: strings.Repeat("21.5\n", r.devices)})
+	r.beside("pub", "-q 1 -t many -l --cafile", process{input: strings.Repeat("21.5\n", r.devices)})
 	r.beside("sub", fmt.Sprint("-t status/# -C ", r.devices), process{lines: r.devices})
 	r.shoal("retained list status/#"+noLimit, r.devices, "mosquitto_sub -t status/#")
 	for _, job := range []string{"session list" + noLimit, "subscription list" + noLimit, "user list" + noLimit, "user export", "export", "readings plant/# -ocsv"} {
