@@ -22,7 +22,7 @@
 //   - Where a key seems to be missing, a number stays and gets a Doubt. That takes memory only once an identifier has changed.
 //   - A window has the extremes of every sample that has arrived in it, or says that it has a gap: see window.go.
 //   - A topic comes from the history that has had it longest. If that was interrupted in the window, the answer is incomplete: see sources.go.
-//   - A row that seems to have a reading under another name than its threshold cannot be checked: see unfit.go.
+//   - A row that seems to have a reading under another name than its threshold cannot be checked: see unfit.go and company.go.
 //
 // # Cost
 //

@@ -63,6 +63,7 @@ type rarities struct {
 	witnesses []*witness
 	timelines *timelines     // nil without the key time
 	births    *earlierBirths // may be nil
+	company   *company       // may be nil
 }
 
 // fieldValue is the latest one of a field.
@@ -92,6 +93,7 @@ const (
 	mayCount                         // it is a payload.MayCount
 	namesDevice                      // it is a payload.NamesDevice
 	hasBadTime                       // the key time has found what cannot be read
+	isInFirstGroup                   // see company.go
 )
 
 func (v *fieldValue) kind() payload.Kind {
@@ -195,7 +197,7 @@ func (e *entry) bytes() int {
 			}
 		}
 		if x.rarities != nil {
-			n += raritiesBytes + x.rarities.timelines.bytes() + x.rarities.births.bytes() + e.witnessBytes(payload.NamesDevice)
+			n += raritiesBytes + x.rarities.timelines.bytes() + x.rarities.births.bytes() + x.rarities.company.bytes() + e.witnessBytes(payload.NamesDevice)
 		}
 	}
 	return n
@@ -439,12 +441,16 @@ func (e *entry) remove(all *names, goes func(*fieldValue) bool) {
 			}
 			continue
 		}
+		e.setGroups(kept, e.groupsOf(i))
 		e.values[kept] = e.values[i]
 		c.move(i, kept)
 		times.move(i, kept)
 		kept++
 	}
 	if kept < len(e.values) {
+		for i := kept; i < len(e.values); i++ {
+			e.setGroups(i, 0)
+		}
 		e.values = slices.Clone(e.values[:kept])
 		c.keep(kept)
 		e.mapPlaces()

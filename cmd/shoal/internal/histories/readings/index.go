@@ -402,6 +402,9 @@ func (x *index) add(e *entry, at stamp, readings []payload.Reading, isCut, mayCh
 	} else {
 		e.add(&x.names, at, readings, mayChart)
 	}
+	if !e.isSparkplug {
+		e.noteCompany(readings)
+	}
 	if isCut {
 		e.more().cutEnd = max(e.more().cutEnd, at.end)
 	}

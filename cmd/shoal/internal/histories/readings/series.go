@@ -21,6 +21,7 @@ type series struct {
 	// gaps has the last step with a sample that cannot be checked, for each of gapNames.
 	gaps [len(gapNames)]uint32
 	recollection
+	names *rivalNames // nil, except in those of window.otherNames
 }
 
 const (
@@ -39,7 +40,7 @@ type slot struct {
 	step          uint32
 }
 
-func (s *series) bytes() int { return seriesBytes + senderBytes*cap(s.senders) }
+func (s *series) bytes() int { return seriesBytes + senderBytes*cap(s.senders) + s.names.bytes() }
 
 // message is one that a window reads, or the part of it that is from one device.
 type message struct {

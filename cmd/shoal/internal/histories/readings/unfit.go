@@ -52,7 +52,7 @@ func (l *lister) unfits(group []member, found []string) (all []unfit) {
 			if l.view.entry != m.entry {
 				l.view.open(m.entry)
 			}
-			if other := l.findSimilar(m.prefix, name, 0); other != "" && !hasSimilar(found, name) && (len(all) == 0 || all[len(all)-1].field != name) {
+			if other := l.findSimilar(m.prefix, name, 0, -1); other != "" && !hasSimilar(found, name) && (len(all) == 0 || all[len(all)-1].field != name) {
 				all = append(all, unfit{name, m, other, true})
 			}
 		}
@@ -83,12 +83,12 @@ func hasSimilar(names []string, to string) bool {
 }
 
 // findSimilar returns the first field without limits that is similar to a name, among those that the open entry has had after the
-// message with the end after. It notes all of them for List.Similar.
-func (l *lister) findSimilar(prefix, to string, after uint64) (first string) {
+// message with the end after, and never beside the value at the place own. It notes all of them for List.Similar.
+func (l *lister) findSimilar(prefix, to string, after uint64, own int) (first string) {
 	facts := l.view.all()
 	for i := range facts {
 		f := &facts[i]
-		if f.isHidden || f.isRepeat || f.end <= after {
+		if f.isHidden || f.isRepeat || f.end <= after || l.view.entry.cameTogether(own, f.place) {
 			continue
 		}
 		name := joinField(prefix, f.name)
@@ -118,7 +118,7 @@ func (l *lister) suspectRenaming(f *fact, prefix, name string) {
 	if f.lastEnd == 0 || f.lastEnd >= e.end || f.unknown != "" || e.isSparkplug {
 		return
 	}
-	if other := l.findSimilar(prefix, name, f.lastEnd); other != "" && !hasSimilar(l.limitedIn(prefix), name) {
+	if other := l.findSimilar(prefix, name, f.lastEnd, f.place); other != "" && !hasSimilar(l.limitedIn(prefix), name) {
 		f.suspect(Renamed, other)
 	}
 }
@@ -159,7 +159,7 @@ func (l *lister) addRivalNames(f *fact, prefix, name string) {
 		return
 	}
 	if l.window != nil {
-		numbers = l.window.underOtherNames(e, name, time.UnixMicro(int64(l.nowUs)))
+		numbers = l.window.underOtherNames(e, name, f.place, time.UnixMicro(int64(l.nowUs)))
 	}
 	if numbers == noExtent && f.end >= e.end {
 		return
@@ -176,6 +176,9 @@ func (l *lister) addRivalNames(f *fact, prefix, name string) {
 			if isSimilar(other, name) { // the row fits
 				return
 			}
+			continue
+		}
+		if e.cameTogether(f.place, x.place) {
 			continue
 		}
 		if x.end > max(f.end, f.lastEnd) && !x.isHidden {

@@ -155,3 +155,35 @@ func TestFieldMovesOutwards(t *testing.T) {
 		}
 	}
 }
+
+// TestCompanionIsNoOtherName: a device that sends only changes raises no alarm with a field that has come beside the checked one.
+func TestCompanionIsNoOtherName(t *testing.T) {
+	const both, oven, exhaust = `{"oven":{"temp":20},"exhaust":{"temp":150}}`, `{"oven":{"temp":21}}`, `{"exhaust":{"temp":151}}`
+	const withCPU, cpu, moved = `{"temp":20,"cpu":{"temp":45}}`, `{"cpu":{"temp":46}}`, `{"data":{"temp":60},"cpu":{"temp":46}}`
+	const fan = `{"fan":{"temp":99}}`
+	for _, c := range []struct {
+		field, want string
+		payloads    []string
+	}{
+		{"oven.temp", "ok", []string{both, exhaust}},
+		{"oven.temp", "ok", []string{both, "1h", oven, exhaust, oven, exhaust}},
+		{"oven.temp", "ok", []string{exhaust, both}},
+		{"oven.temp", "ok", []string{exhaust, both, `{"fan":{"temp":30}}`}},
+		{"oven.temp", "ok", []string{`{"a":1,"b":2}`, both, `{"oven":{"temp":20},"fan":{"temp":99}}`, `{"c":1,"d":2}`, exhaust, fan}},
+		{"oven.temp", "renamed?", []string{both, fan}},
+		{"oven.temp", "renamed?", []string{exhaust, fan, both}},
+		{"oven.temp", "renamed?", []string{both, `{"exhaust":{"temp":150},"fan":{"temp":99}}`}},
+		{"temp", "ok", []string{withCPU, cpu}},
+		{"temp", "ok", []string{`[{"ts":@2,"temp":20,"cpu":{"temp":45}},{"ts":@1,"temp":20}]`, cpu}},
+		{"temp", "renamed?", []string{withCPU, moved}},
+		{"temp", "renamed?", []string{`[{"ts":@2,"temp":20},{"ts":@1,"data":{"temp":60}}]`, `{"data":{"temp":60}}`}},
+	} {
+		inWindow(t, nil, c.field, c.want, c.payloads...)
+		inWindow(t, byTime, c.field, c.want, c.payloads...)
+	}
+	for field, messages := range map[string][]string{"oven.temp": {"t " + both, "t " + exhaust}, "temp": {"t " + withCPU, "t " + cpu}} {
+		if l := list(t, Query{Limits: limitsOf(field)}, historyOf("h", "#", messages...)); l.Unchecked+l.Outside+len(l.Similar) != 0 {
+			t.Errorf("%q without a window: %s, similar: %q", messages, text(l), l.Similar)
+		}
+	}
+}

@@ -298,15 +298,17 @@ func (w *window) seriesFor(key seriesKey, step uint32) *series {
 
 // addOtherNames takes a message that has no number for the field at a place. The topic may get that field only later.
 func (w *window) addOtherNames(e *entry, m *message, place int, field string) {
-	found, names := finding{numbers: noExtremes}, otherNamesOf(field)
+	found, names, own := finding{numbers: noExtremes}, otherNamesOf(field), e.find(field, 0)
+	var others []string
 	for i := range m.readings {
 		r := &m.readings[i]
-		if r.Kind.IsMarker() || r.IsRepeat() || !names.has(r.Name) {
+		if r.Kind.IsMarker() || r.IsRepeat() || !names.has(r.Name) || e.cameTogether(own, e.find(r.Name, 0)) {
 			continue
 		}
 		if _, hasLimits := slices.BinarySearch(w.fields, joinField(memberOf(e, w.level).prefix, r.Name)); !hasLimits {
 			number, _ := r.Value()
 			found.numbers.add(sample{number, m.wallUs}) // which ignores NaN
+			others = append(others, r.Name)
 		}
 	}
 	if found.isEmpty() {
@@ -314,17 +316,25 @@ func (w *window) addOtherNames(e *entry, m *message, place int, field string) {
 	}
 	step := w.stepOf(m.wallUs)
 	if s := w.seriesFor(w.otherNames(e, place), step); s != nil {
+		before := s.bytes()
+		if s.names.areCompanions(e, own) {
+			*s = series{names: new(rivalNames)}
+		}
+		for _, name := range others {
+			s.names.add(name)
+		}
 		s.add(&found, step)
-	} else if own := w.series[seriesKey{e, place}]; own != nil {
-		own.gaps[gapLeftOut] = max(own.gaps[gapLeftOut], step)
+		w.count(s.bytes() - before)
+	} else if s := w.series[seriesKey{e, place}]; s != nil {
+		s.gaps[gapLeftOut] = max(s.gaps[gapLeftOut], step)
 	}
 }
 
-// underOtherNames returns the numbers that addOtherNames has found in the window.
-func (w *window) underOtherNames(e *entry, name string, now time.Time) extent {
+// underOtherNames returns the numbers that addOtherNames has found in the window. own is the place of the field's value.
+func (w *window) underOtherNames(e *entry, name string, own int, now time.Time) extent {
 	i, _ := slices.BinarySearch(w.fields, name)
 	s := w.series[w.otherNames(e, i)]
-	if s == nil {
+	if s == nil || s.names.areCompanions(e, own) {
 		return noExtent
 	}
 	all := s.since(w.stepOf(w.startUs(now)))
