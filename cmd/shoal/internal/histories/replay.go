@@ -57,7 +57,7 @@ type Replay struct {
 	Since   time.Time `json:"since,omitzero"`
 	Until   time.Time `json:"until,omitzero"`
 	Started time.Time `json:"started,omitzero"`
-	// Reached is the time of the last message that it has handled. A replay from then on has all that is left.
+	// Reached is the time of the last message that it has handled. A replay from then on has all that is left, and repeats the messages of that time.
 	Reached time.Time `json:"reached,omitzero"`
 	// Queued counts the messages that it has put into the queue. The client's access rules apply when they are sent.
 	Queued uint64 `json:"queued"`

@@ -45,10 +45,9 @@ type Samples struct {
 	CSVHead string `json:"csv_head,omitempty"`
 	// CSV has a line for each sample, with its line break, if the request asks for it.
 	CSV []string `json:"csv,omitempty"`
-	// WithoutField: selected messages that have none of the fields.
+	// WithoutField: selected messages that have none of the fields, and that are not left out for another reason.
 	WithoutField uint64 `json:"without_field,omitempty"`
-	// TooLate: values that are left out, because they came more than 72 hours after the time that the history's key time finds.
-	TooLate uint64 `json:"too_late,omitempty"`
+	LeftOut
 	Progress
 }
 
@@ -76,7 +75,7 @@ func (s *Service) Samples(ctx context.Context, q Query, names []string, limit in
 		if scan.message.History.Offset != first {
 			given = 0
 		}
-		hasField, tooLate := t.read(scan)
+		hasField, left := t.read(scan)
 		n := 0
 		for cells := range t.rows() {
 			if n++; n <= given {
@@ -89,7 +88,8 @@ func (s *Service) Samples(ctx context.Context, q Query, names []string, limit in
 			x := t.sampleOf(topic, cells)
 			page.Items, bytes = append(page.Items, x), bytes+x.bytes()
 		}
-		if page.TooLate, given = page.TooLate+tooLate, 0; !hasField && scan.cameInRange() {
+		given = 0
+		if page.Add(left); !hasField && left.Total() == 0 && scan.cameInRange() {
 			page.WithoutField++
 		}
 		return true
@@ -153,15 +153,16 @@ type cell struct {
 }
 
 // read takes the values of the message that scan visits.
-func (t *sampleTable) read(scan *fieldScan) (hasField bool, tooLate uint64) {
+func (t *sampleTable) read(scan *fieldScan) (hasField bool, left LeftOut) {
 	t.cells = t.cells[:0]
 	for column, readings := range scan.reader.FindEach(scan.message.Topic, scan.message.Payload, t.fields, scan.birth) {
 		hasField = hasField || len(readings) > 0
+		scan.noteOmitted(&left, &t.fields[column], readings)
 		for i := range readings {
 			r := &readings[i]
 			us, isTooLate := scan.place(r)
 			if isTooLate {
-				tooLate++
+				left.TooLate++
 			}
 			if us == 0 {
 				continue
@@ -179,7 +180,7 @@ func (t *sampleTable) read(scan *fieldScan) (hasField bool, tooLate uint64) {
 	slices.SortStableFunc(t.cells, func(a, b cell) int {
 		return cmp.Or(cmp.Compare(a.us, b.us), cmp.Compare(a.inBatch, b.inBatch), strings.Compare(a.device, b.device), cmp.Compare(a.object, b.object), cmp.Compare(a.repeat, b.repeat))
 	})
-	return hasField, tooLate
+	return hasField, left
 }
 
 // rows yields the cells of each sample. The objects of one moment share a row, unless they have a field in common.

@@ -39,10 +39,11 @@ type Interval struct {
 type Stats struct {
 	// Items: by topic and time.
 	Items []Interval `json:"items"`
-	// WithoutNumber: selected messages that have no number in the field.
+	// WithoutNumber: selected messages that have no number in the field, and that are not left out for another reason.
 	WithoutNumber uint64 `json:"without_number,omitempty"`
-	// TooLate: samples that are left out, because they came more than 72 hours after the time that the history's key time finds.
-	TooLate uint64 `json:"too_late,omitempty"`
+	// NotNumbers: samples in the other messages that are no numbers, such as a string or a value of bad quality in a batch.
+	NotNumbers uint64 `json:"not_numbers,omitempty"`
+	LeftOut
 	Progress
 }
 
@@ -91,7 +92,7 @@ func (s *Service) Stats(ctx context.Context, q Query, name string, every time.Du
 		return page, err
 	}
 	sum := summer{scan: scan, name: name, stepUs: uint64(every.Microseconds()), page: &page, all: Intervals{}}
-	page.Progress, err = s.scanFields(ctx, scan, math.MaxInt, func(topic string) bool { return sum.add(topic, scan.find(&field)) })
+	page.Progress, err = s.scanFields(ctx, scan, math.MaxInt, func(topic string) bool { return sum.add(topic, &field) })
 	page.Items = sum.all.Sorted()
 	return page, err
 }
@@ -109,8 +110,9 @@ type summer struct {
 }
 
 // add takes all readings of a message, or none if the page is full.
-func (s *summer) add(topic string, readings []payload.Reading) bool {
-	isFull, hasNumber, tooLate := len(s.all) >= maxIntervals || s.bytes > maxPageBytes, false, uint64(0)
+func (s *summer) add(topic string, field *payload.Field) bool {
+	readings, left := s.scan.find(field), LeftOut{}
+	isFull, hasNumber, notNumbers := len(s.all) >= maxIntervals || s.bytes > maxPageBytes, false, uint64(0)
 	s.parts = s.parts[:0]
 	for i := range readings {
 		r := &readings[i]
@@ -118,8 +120,11 @@ func (s *summer) add(topic string, readings []payload.Reading) bool {
 		us, isTooLate := s.scan.place(r)
 		switch hasNumber = hasNumber || !math.IsNaN(n); {
 		case math.IsNaN(n):
+			if us != 0 {
+				notNumbers++
+			}
 		case isTooLate:
-			tooLate++
+			left.TooLate++
 		case us != 0:
 			x := Interval{Topic: topic, Device: r.Device(), Start: time.UnixMicro(int64(us - us%s.stepUs)).UTC(), Count: 1, Min: n, Mean: n, Max: n}
 			if r.Name != s.name {
@@ -136,8 +141,11 @@ func (s *summer) add(topic string, readings []payload.Reading) bool {
 		s.all.Add(x)
 		s.bytes += (len(s.all) - before) * (len(x.Topic) + len(x.Device) + len(x.Item))
 	}
-	if s.page.TooLate += tooLate; !hasNumber && s.scan.cameInRange() {
+	s.scan.noteOmitted(&left, field, readings)
+	if s.page.Add(left); !hasNumber && left.Total() == 0 && s.scan.cameInRange() {
 		s.page.WithoutNumber++
+	} else {
+		s.page.NotNumbers += notNumbers
 	}
 	return true
 }

@@ -194,3 +194,43 @@ func withShortTimes(file string) string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+// TestAnswersSayWhatTheyLeaveOut: statistics and samples count all that may be the field, each with its true reason.
+func TestAnswersSayWhatTheyLeaveOut(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		_, p := startHistory(t, 1)
+		expectOutput(t, p, "", "history", "change", "h", "--topic=t/#", "--topic=spBv1.0/#")
+		type metric = sparkplugtest.Metric
+		old, present := metric{Alias: 1, Value: 95.0, IsHistorical: true}, metric{Alias: 1, Value: 21.0}
+		device := connectReader(p, packet.V5)
+		device.Publish("spBv1.0/g/NBIRTH/n", sparkplugtest.Metrics(metric{Name: "temp", Alias: 1, Type: sparkplugtest.Double, Value: 20.0},
+			metric{Name: "flow", Alias: 2, Type: sparkplugtest.Double, Value: 1.0}), 1)
+		const inArray, noBirth, broken = "1 message with the field only in an array", "1 message of Sparkplug B without a birth", "the end of 1 message"
+		for _, c := range []struct {
+			topic          string
+			payloads       []string
+			stats, samples string
+		}{
+			{"t/same", []string{`[{"ts":1,"temp":20},{"ts":2,"temp":95},{"ts":2,"temp":20}]`}, inArray, inArray},
+			{"t/other", []string{`[{"temperature":20},{"case":{"temp":95}}]`}, "1 message without a number", "1 message without any"},
+			{"t/texts", []string{`[{"ts":1,"temp":20},{"ts":2,"temp":"ERR"},{"ts":3,"temp":95,"quality":"Bad"}]`}, "2 of the samples", ""},
+			{"t/cut", []string{`[{"ts":1,"temp":20},{"ts":2,"temp":21},{"ts":3,"temp":9`}, broken, broken},
+			{"t/whole", []string{`[{"ts":1,"temp":20},{"ts":2,"temp":21}]`}, "", ""},
+			{"spBv1.0/g/NDATA/unborn", []string{sparkplugtest.Metrics(present)}, noBirth, noBirth},
+			{"spBv1.0/g/NDATA/untyped", []string{sparkplugtest.Metrics(metric{Name: "temp", Value: int32(-5)})}, noBirth, noBirth},
+			{"spBv1.0/g/NDATA/n", []string{sparkplugtest.Metrics(old, old, present), sparkplugtest.Metrics(old, metric{Alias: 2, Value: 2.0, IsHistorical: true})},
+				"3 of the samples, which Sparkplug B marks as historical", "3 of the samples, which Sparkplug B marks as historical"},
+		} {
+			for _, payload := range c.payloads {
+				device.Publish(c.topic, payload, 1)
+			}
+			for i, query := range [][]string{{"stats"}, {"read", "-ocsv"}, {"read", "--field=a", "--field=b"}} {
+				want := []string{c.stats, c.samples, c.samples}[i]
+				_, notes, err := askHistory(p, query[0], append(query[1:], "--field=temp", "--topic="+c.topic)...)
+				if err != nil || !strings.Contains(notes, want) || strings.Count(notes, "left out") != min(len(want), 1) || strings.Contains(notes, "no message matches") {
+					t.Errorf("%q of %s says %q, %v; want %q", query, c.topic, notes, err, want)
+				}
+			}
+		}
+	})
+}

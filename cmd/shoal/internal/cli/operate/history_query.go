@@ -126,9 +126,23 @@ func printCoverage(w io.Writer, c *histories.Coverage) {
 	}
 }
 
-func printTooLate(w io.Writer, n uint64) {
-	if n > 0 {
-		fmt.Fprintf(w, "left out: %d of the samples, which came more than %.0f hours after their time; check the clocks of the devices\n", n, payload.MaxLateness.Hours())
+// printLeftOut prints a line for each reason.
+func printLeftOut(w io.Writer, l histories.LeftOut) {
+	if l.TooLate > 0 {
+		fmt.Fprintf(w, "left out: %d of the samples, which came more than %.0f hours after their time; check the clocks of the devices\n", l.TooLate, payload.MaxLateness.Hours())
+	}
+	if l.InList > 0 {
+		fmt.Fprintf(w, "left out: %s with the field only in an array that is no batch of objects with different timestamps; "+
+			"name one element by its index or ID, or set the history's device\n", messagesText(l.InList))
+	}
+	if l.Broken > 0 {
+		fmt.Fprintf(w, "left out: the end of %s whose payload is broken or has too many values\n", messagesText(l.Broken))
+	}
+	if l.WithoutBirth > 0 {
+		fmt.Fprintf(w, "left out: %s of Sparkplug B without a birth in the history that declares the metrics\n", messagesText(l.WithoutBirth))
+	}
+	if l.Historical > 0 {
+		fmt.Fprintf(w, "left out: %d of the samples, which Sparkplug B marks as historical; a connector can write them to a database\n", l.Historical)
 	}
 }
 

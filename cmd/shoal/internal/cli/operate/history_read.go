@@ -88,11 +88,13 @@ func (q *historyQuery) printSamples(cmd *cobra.Command, limit uint) error {
 }
 
 func printSamplesAs[T any](cmd *cobra.Command, q *historyQuery, rows *rowWriter[T], limit uint, rowsOf func(*histories.Samples) []T) error {
-	var withoutField, tooLate uint64
+	var withoutField uint64
+	var left histories.LeftOut
 	err := printPages(cmd, q, rows, limit, func() ([]T, error) {
 		var page histories.Samples
 		err := q.next(cmd.Context(), "samples", &page, &page.Progress)
-		withoutField, tooLate = withoutField+page.WithoutField, tooLate+page.TooLate
+		withoutField += page.WithoutField
+		left.Add(page.LeftOut)
 		return rowsOf(&page), err
 	})
 	if err != nil {
@@ -101,8 +103,8 @@ func printSamplesAs[T any](cmd *cobra.Command, q *historyQuery, rows *rowWriter[
 	if withoutField > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "left out: %s without any of these fields\n", messagesText(withoutField))
 	}
-	printTooLate(cmd.ErrOrStderr(), tooLate)
-	return q.end(cmd, rows.count+int(withoutField+tooLate))
+	printLeftOut(cmd.ErrOrStderr(), left)
+	return q.end(cmd, rows.count+int(withoutField+left.Total()))
 }
 
 // printPages prints up to limit rows, or all for 0. It fetches each page while it prints the one before.

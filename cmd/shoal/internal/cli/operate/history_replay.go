@@ -186,6 +186,9 @@ func writeReplay(w io.Writer, r *histories.Replay) error {
 		lines += "it goes on in the cluster: --status shows it, and --cancel ends it\n"
 	case r.State == histories.ReplayCancelled:
 		lines += fmt.Sprintf("what is queued stays; for the rest, begin again with %s\n", resumeFlags(cmp.Or(r.Reached, r.Since), r.Until))
+		if !r.Reached.IsZero() {
+			lines += "that repeats the last messages, which were stored at exactly that time\n"
+		}
 	case r.QueueLength > 0:
 		lines += fmt.Sprintf("its queue still has %s, replayed or live\n", messagesText(r.QueueLength))
 	}

@@ -59,7 +59,7 @@ With several fields, each row names its field.`,
 			for _, x := range stats.Items {
 				all = append(all, fieldInterval{field, x})
 			}
-			leftOut += int(stats.WithoutNumber + stats.TooLate)
+			leftOut += int(stats.WithoutNumber + stats.NotNumbers + stats.Total())
 			printStatsNotes(&notes, field, &stats)
 		}
 		slices.SortStableFunc(all, func(a, b fieldInterval) int {
@@ -102,7 +102,8 @@ func (q *historyQuery) stats(cmd *cobra.Command, field string, local localInterv
 		if len(all) > maxRows {
 			return sum, fmt.Errorf("the result has more than %d rows: choose a longer --interval, fewer topics or a shorter time", maxStatsRows)
 		}
-		more, sum.WithoutNumber, sum.TooLate = page.Next != "", sum.WithoutNumber+page.WithoutNumber, sum.TooLate+page.TooLate
+		more, sum.WithoutNumber, sum.NotNumbers = page.Next != "", sum.WithoutNumber+page.WithoutNumber, sum.NotNumbers+page.NotNumbers
+		sum.Add(page.LeftOut)
 		meter.printf("reading: %d intervals so far", len(all))
 	}
 	sum.Items, q.missed = all.Sorted(), max(q.missed, missedBefore) // each field misses the same messages
@@ -120,7 +121,10 @@ func printStatsNotes(w io.Writer, field string, s *histories.Stats) {
 	} else if s.WithoutNumber > 0 {
 		fmt.Fprintf(w, "left out: %s without a number in %q\n", messagesText(s.WithoutNumber), field)
 	}
-	printTooLate(w, s.TooLate)
+	if s.NotNumbers > 0 {
+		fmt.Fprintf(w, "left out: %d of the samples in %q, which are no numbers or have a bad quality\n", s.NotNumbers, field)
+	}
+	printLeftOut(w, s.LeftOut)
 	if len(s.Items) == 0 && strings.Contains(field, "[") {
 		fmt.Fprintln(w, "note: brackets hold the key of an item; write list.0 for the first item of a list")
 	}

@@ -39,9 +39,7 @@ func (r *Reader) FindEach(topic string, payload []byte, fields []Field, birth *B
 func (r *Reader) readForAll(topic string, payload []byte, fields []Field, birth *Birth) bool {
 	if _, isSparkplug := sparkplug.ParseTopic(topic); isSparkplug {
 		r.read(topic, payload, scope{most: maxFound})
-		for i, x := range r.readings {
-			r.readings[i] = birth.Resolve(x)
-		}
+		r.resolve(birth)
 		return true
 	}
 	if bytes.IndexByte(payload, '[') >= 0 || slices.ContainsFunc(fields, func(f Field) bool { return !f.isPlain }) {

@@ -48,6 +48,10 @@ type Reader struct {
 	// failure says why a part has not been read.
 	failure string
 	shape   []byte // a buffer
+
+	isSparkplug bool
+	// These have the names of the metrics that are no readings, or none with a known name and sign: see Omitted.
+	historical, undeclared []string
 }
 
 // scope is what a call wants of a message.
@@ -80,14 +84,12 @@ func (r *Reader) Find(topic string, payload []byte, f *Field, birth *Birth) []Re
 	_, isSparkplug := sparkplug.ParseTopic(topic)
 	if isSparkplug {
 		r.read(topic, payload, scope{most: maxFound})
+		r.resolve(birth)
 	} else {
 		r.read(topic, payload, scope{most: maxFound, wanted: f})
 	}
 	found := r.readings[:0]
 	for _, x := range r.readings {
-		if isSparkplug {
-			x = birth.Resolve(x)
-		}
 		if x.Kind == Plain && (x.Name == f.name || !isSparkplug && x.Name != "") {
 			found = append(found, x)
 		}
@@ -101,7 +103,7 @@ func (r *Reader) read(topic string, payload []byte, s scope) {
 	if t, ok := sparkplug.ParseTopic(topic); !ok || !r.readSparkplug(t, payload) {
 		r.readText(payload)
 	} else {
-		r.namesVary = true
+		r.namesVary, r.isSparkplug = true, true
 	}
 	if r.failure != "" {
 		r.readings = append(r.readings, Reading{Kind: Unreadable, value: node{kind: bare, raw: r.failure}, context: context{source: r.source}})

@@ -33,6 +33,7 @@ func (r *Reader) readSparkplug(t sparkplug.Topic, payload []byte) bool {
 		}
 		switch {
 		case m.IsHistorical: // it is not the present value, and the time of its message is not its own
+			r.historical = append(r.historical, name)
 		case name == "":
 			r.failure = "(a metric without a name)"
 		case m.IsUntyped && !c.isBad && len(name) <= MaxNameBytes:

@@ -699,6 +699,7 @@ export interface Slots {
   retained: number[];
   wall_ms?: number;
   awaited?: boolean;
+  packed_tails?: boolean;
 }
 export interface Register {
   topic: string;
@@ -902,6 +903,10 @@ export interface HistorySamples {
   csv?: string[];
   without_field?: number;
   too_late?: number;
+  in_list?: number;
+  broken?: number;
+  without_birth?: number;
+  historical?: number;
   next?: string;
   missed?: number;
   gaps?: HistoryGap[];
@@ -921,7 +926,12 @@ export interface HistorySampleValue {
 export interface HistoryStats {
   items: HistoryInterval[];
   without_number?: number;
+  not_numbers?: number;
   too_late?: number;
+  in_list?: number;
+  broken?: number;
+  without_birth?: number;
+  historical?: number;
   next?: string;
   missed?: number;
   gaps?: HistoryGap[];
