@@ -28,9 +28,11 @@ type entry struct {
 	sentQoS packet.QoS
 	// retainedTopic is empty unless the message is retained. It outlives Message.
 	retainedTopic string
-	// isDelivered: the other broker has it. isStale: it is dropped as soon as its Packet Identifier is released.
-	isDelivered, isStale bool
-	expectsEcho          bool
+	// isDelivered: the other broker has it.
+	isDelivered bool
+	// drop, if not nil, finishes it as soon as its Packet Identifier is released.
+	drop        func(seq uint64)
+	expectsEcho bool
 	suspicion
 }
 
@@ -192,18 +194,23 @@ func (c *connection) isStale(e *entry, route *section.Route) bool {
 	return c.lastRetained[e.retainedTopic] != e
 }
 
-// dropStale finishes an entry that is too old. If the other broker may know its Packet Identifier, that is released first.
+// dropStale finishes an entry that is too old for its rule.
 func (c *connection) dropStale(e *entry, qos packet.QoS) {
 	c.log(slog.LevelInfo, "a bridge drops stale messages, as while-offline or max-age demands", "topic", fmt.Sprintf("%.200s", e.Message.Topic))
 	if !c.hasDroppedStale || e.losses > 0 && !c.hasDroppedSuspect {
 		c.hasDroppedStale, c.hasDroppedSuspect = true, c.hasDroppedSuspect || e.losses > 0
 		c.showNotices()
 	}
+	c.dropUnsent(e, qos, c.session.DropStale)
+}
+
+// dropUnsent finishes an entry in place of sending it. If the other broker may know its Packet Identifier, that is released first.
+func (c *connection) dropUnsent(e *entry, qos packet.QoS, finish func(seq uint64)) {
 	if qos < packet.QoS2 || !e.mayBeSent {
-		c.skip(e, c.session.DropStale)
+		c.skip(e, finish)
 		return
 	}
-	e.isStale, c.inFlight[e.id()] = true, e
+	e.drop, c.inFlight[e.id()] = finish, e
 	c.sendPubrel(e)
 }
 
@@ -240,8 +247,12 @@ func (c *connection) sendMessage(e *entry) {
 	}
 	if m.ExpiryMs != nil {
 		left := time.Duration(*m.ExpiryMs)*time.Millisecond - max(time.Since(e.queuedAt), 0)
-		if left <= 0 && !e.mayBeSent {
-			c.skip(e, c.session.Link.Expired)
+		if left <= 0 { // a new owner cannot tell what the former one has only taken from what it has sent
+			finish := c.session.Link.Expired
+			if e.mayBeSent && e.QoS == 2 { // the shard lets no such entry expire
+				finish = c.session.DropStale
+			}
+			c.dropUnsent(e, qos, finish)
 			return
 		}
 		p.HasExpiry, p.MessageExpiry = true, message.ExpirySeconds(left)
@@ -343,8 +354,8 @@ func (c *connection) handleAck(a *packet.Ack) error {
 }
 
 func (c *connection) finish(e *entry) {
-	if delete(c.inFlight, e.id()); e.isStale {
-		c.skip(e, c.session.DropStale)
+	if delete(c.inFlight, e.id()); e.drop != nil {
+		c.skip(e, e.drop)
 		return
 	}
 	c.session.Finish(e.Seq)

@@ -95,3 +95,24 @@ func TestMaxAgeOfACopy(t *testing.T) {
 		p.want(p.gotThere(), "young", "live")
 	})
 }
+
+// TestExpiredMessagesOfAFormerOwner: it has taken them from the queue during an outage, so they may have been sent.
+func TestExpiredMessagesOfAFormerOwner(t *testing.T) {
+	runPair(t, "expired", faults{}, func(p *pair) {
+		config := Config{Out: []section.Rule{{Topic: "W/#", QoS: new(2)}}}
+		p.start(config)
+		p.outage(func() {
+			for qos := range uint32(2) {
+				m := localMessage("W/a", "expired", qos+1)
+				m.ExpiryMs = new(uint64(10_000))
+				p.publish(m)
+			}
+			p.publish(localMessage("W/a", "kept", 1))
+			time.Sleep(time.Second)
+			p.define(2, config)
+			time.Sleep(11 * time.Second)
+		})
+		p.settle()
+		p.want(p.gotThere(), "kept")
+	})
+}
