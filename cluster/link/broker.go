@@ -23,6 +23,13 @@ func (n *Links) Open(r session.OpenRequest, sink session.Sink, done func(session
 		done(nil, session.Opened{}, errReserved)
 		return
 	}
+	if released, isHeld := n.held.Load(r.Client); isHeld && sink != (noClient{}) {
+		go func() {
+			<-released.(chan struct{})
+			n.Open(r, sink, done)
+		}()
+		return
+	}
 	p := n.proc.Load()
 	if err := n.Config.Ready(); err != nil || p == nil {
 		done(nil, session.Opened{}, unavailable(err))

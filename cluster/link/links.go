@@ -1,6 +1,7 @@
 package link
 
 import (
+	"sync"
 	"sync/atomic"
 
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
@@ -18,6 +19,8 @@ type Links struct {
 	proc     atomic.Pointer[Process]
 	searches retainedSearches
 	stops    nodeStops
+	// held has a channel for each client whose connections wait: see HoldOpens.
+	held sync.Map
 }
 
 // New returns the links of a node. It also creates the leads of the node's shards, which reach

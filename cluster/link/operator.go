@@ -33,6 +33,19 @@ func Asked(parent context.Context, view *routing.View) (context.Context, context
 	return ctx, cancel, nil
 }
 
+// HoldOpens lets the CONNECTs of a client at this node wait until release is called. The newest CONNECT wins a session, so EndSession
+// would lose against a client that reconnects without a pause, again and again.
+func (n *Links) HoldOpens(client string) (release func()) {
+	released := make(chan struct{})
+	if _, isHeld := n.held.LoadOrStore(client, released); isHeld {
+		return func() {}
+	}
+	return func() {
+		n.held.Delete(client)
+		close(released)
+	}
+}
+
 // EndSession ends the session of a client: it opens a connection with Clean Start and closes
 // it. It retries while the client's shard is busy or the client connects at the same time.
 func (n *Links) EndSession(ctx context.Context, client string) (conn uint64, err error) {

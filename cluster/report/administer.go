@@ -61,6 +61,7 @@ func (n *Inventory) DeleteSession(parent context.Context, client string) (found 
 	if ended, err := n.links.EndOfflineSession(ctx, client, 0); ended && err == nil { // one commit, where a takeover needs three
 		return true, nil
 	}
+	defer n.links.HoldOpens(client)()
 	s, err := n.session(ctx, client)
 	if err != nil || s == nil {
 		return false, err
