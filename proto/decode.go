@@ -135,10 +135,7 @@ func (d *Decoder) proposal(p *Proposal, data []byte) error {
 		p.Batch = &Batch{}
 		return d.batch(p.Batch, batch, false)
 	}
-	if err := p.UnmarshalVT(data); err != nil {
-		return err
-	}
-	return p.Load.Unpack()
+	return p.UnmarshalVT(data)
 }
 
 // batch decodes a batch. brief: its messages alias data, and end with Reset.

@@ -5107,7 +5107,7 @@ type Load struct {
 	Tails []*LoadTail `protobuf:"bytes,11,rep,name=tails,proto3" json:"tails,omitempty"`
 	// histories, of format 14, come before their records, which are in tails.
 	Histories []*LoadHistory `protobuf:"bytes,12,rep,name=histories,proto3" json:"histories,omitempty"`
-	// packed_tail, of format 19, stands for one more of tails. No state machine sees it, because the Decoder unpacks it.
+	// packed_tail, of format 19, stands for one more of tails. No state machine sees it, because raftgroup.DecodeEntry unpacks it.
 	PackedTail    *PackedTail `protobuf:"bytes,13,opt,name=packed_tail,json=packedTail,proto3" json:"packed_tail,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

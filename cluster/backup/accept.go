@@ -83,7 +83,7 @@ func decodeLoad(data []byte) (sent, unpacked *shoalpb.Load, err error) {
 		return sent, sent, err
 	}
 	unpacked = proto.CloneOf(sent)
-	return sent, unpacked, unpacked.Unpack()
+	return sent, unpacked, raftgroup.UnpackLoad(unpacked)
 }
 
 // awaitConnectors waits briefly, and reports whether the connectors of a shard that has begun a restore have stopped, and
@@ -124,7 +124,7 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 		return r
 	}
 	now := m.Loading()
-	r.Left = now.Kept > 0 && (load.End || load.Source == now.Source) // an earlier source is done
+	r.Left = now.Kept > 0 && now.Backup == load.Backup && (load.End || load.Source == now.Source) // an earlier source is done
 	r.Loaded = now.Backup == "" && now.Loaded == load.Backup
 	for _, t := range load.Tails {
 		if r.TailRecords = m.TailEnd(t.Client); r.Loaded || load.Source < now.Source {

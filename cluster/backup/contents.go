@@ -88,7 +88,7 @@ func ReadWithProgress(file io.Reader, progress func(done, total uint64)) (*Conte
 			}
 		case b.End != nil:
 			if _, err := io.ReadFull(r.r, make([]byte, 1)); err != io.EOF {
-				return nil, inconsistent("there is data after its end")
+				return nil, fmt.Errorf("%w (there is data after its end)", ErrDamaged)
 			}
 			c.Counts, c.Bytes = b.End.Counts, r.offset
 			return c, c.collect(parts)

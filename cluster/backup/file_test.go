@@ -78,7 +78,7 @@ func TestDamagedBackup(t *testing.T) {
 			}
 		}
 	}
-	if _, err := Read(bytes.NewReader(append(bytes.Clone(file), 0))); !errors.Is(err, errInconsistent) {
+	if _, err := Read(bytes.NewReader(append(bytes.Clone(file), 0))); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a byte behind the end: %v", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -43,11 +44,11 @@ func (r *Restore) loadTails(ctx context.Context, source uint32) error {
 // partOf returns the run of records in a block, and the part that loads it.
 func (r *Restore) partOf(b *shoalpb.BackupBlock) (*shoalpb.LoadTail, *shoalpb.Load, error) {
 	packed := &shoalpb.PackedTail{Data: b.Tail.GetData(), PassedMs: r.passedMs()}
-	t, size, err := packed.Unpack(maxBlockBytes)
+	t, size, err := raftgroup.UnpackTail(packed, maxBlockBytes)
 	switch {
 	case err != nil || len(t.Records) == 0 || len(t.Records) != int(b.Tail.GetRecords()):
 		return nil, nil, inconsistent("a block of a long queue cannot be decoded")
-	case r.PacksTails && size <= shoalpb.MaxPackedBytes:
+	case r.PacksTails && size <= raftgroup.MaxPackedBytes:
 		return t, &shoalpb.Load{PackedTail: packed}, nil
 	}
 	return t, &shoalpb.Load{Tails: []*shoalpb.LoadTail{t}}, nil

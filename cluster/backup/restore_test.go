@@ -389,6 +389,22 @@ func TestInterruptedRestore(t *testing.T) {
 	}
 }
 
+// TestOtherBackupAfterInterruption: wherever the first restore has stopped, the second is refused, and does not wait for the first's messages.
+func TestOtherBackupAfterInterruption(t *testing.T) {
+	file := spilled(t).backup(t)
+	for stop := 1; ; stop++ {
+		to := newShards(t, 1)
+		if !errors.Is(to.restoring(t, file, stop).Run(t.Context()), errInterrupted) {
+			return
+		}
+		other := to.restoring(t, file, 100)
+		other.Contents.Head.Id = "other"
+		if err := other.Run(t.Context()); !errors.Is(err, ErrNotEmpty) || errors.Is(err, errInterrupted) {
+			t.Fatalf("after step %d: %v", stop, err)
+		}
+	}
+}
+
 // TestRestoreRefuses a cluster with a session. Afterwards clients can connect to all shards.
 func TestRestoreRefuses(t *testing.T) {
 	t.Parallel()

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
@@ -110,7 +113,11 @@ func TestTailsAreRestored(t *testing.T) {
 		r, repeated := to.restoring(t, file, -1), 0
 		load := r.Load
 		r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
-			for _, tail := range l.GetTails() {
+			seen := proto.CloneOf(l)
+			if err := raftgroup.UnpackLoad(seen); err != nil {
+				t.Fatal(err)
+			}
+			for _, tail := range seen.GetTails() {
 				if tail.First > 0 && tail.First < to[group-1].m.TailEnd(tail.Client) {
 					repeated++
 				}
