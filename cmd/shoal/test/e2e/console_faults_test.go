@@ -99,6 +99,73 @@ func TestConsoleChartsWhatIsStored(t *testing.T) {
 		p.shows(".chart", "No number in 1 sample,")
 	})
 
+	part("any other payload among bare numbers is a fault", func() {
+		for _, topic := range []string{"plant/bare", "bare"} { // with and without a history
+			openTopic(topic)
+			p.shows(".topic", "Waiting for the first message")
+			for _, payload := range []string{"20", "ERR", "E04", "Error 12", "0x10", `{"error":"open circuit"}`, "80"} {
+				gateway.Publish(topic, payload, 1)
+			}
+			p.shows(".chart ul", "Value 80 at")
+			p.shows(".chart", "No number in 5 samples")
+		}
+	})
+
+	part("a fault counts in a batch that also has numbers", func() {
+		sendTimed("plant/batch", "20", `"ERR"`, "80")
+		openTopic("plant/batch")
+		p.shows(".chart", "No number in 1 sample,")
+	})
+
+	part("a chart and its export say what they leave out", func() {
+		for _, payload := range []string{`{"temp":20}`, "E04", `{"rpm":1}`, `[{"ts":1798400000,"temp":1},{"ts":1798400000,"temp":2}]`} {
+			gateway.Publish("plant/mixed", payload, 1)
+		}
+		p.visit("#/topics?" + url.Values{"topic": {"plant/mixed"}, "charts": {`["temp"]`}, "range": {"5m"}}.Encode())
+		p.shows(".chart", "leaves out up to 1 message with the field only in an array")
+		p.download("Export CSV")
+		p.shows(".topic", "The file leaves out 2 messages without any of the fields; 1 message with the field only in an array")
+	})
+
+	part("a latency has no line where nothing was measured", func() {
+		p.run(`window.realFetch = fetch; window.fetch = (url, o) => !url.includes("/traffic") ? realFetch(url, o) : Promise.resolve(Response.json({
+			items: [1, 1, 0, 0, 0, 1, 0, 0, 0, 1, 1].map((has, i) => ({
+				time: new Date(Date.now() + (i - 11) * 10000), clients: 0, received: 0, delivered: 0, lost: 0, bytes_received: 0, bytes_sent: 0, lost_messages: 0,
+				latencies: has ? { disk: { p50: 0.001, p99: 0.002 } } : {},
+			})),
+		}))`)
+		defer p.run(`window.fetch = realFetch`)
+		p.visit("#/traffic")
+		p.find("the chart", `[...document.querySelectorAll(".chart")].find((c) => c.innerText.includes("to the disk"))`, `it.ariaBusy = "false"`) // for awaitInk
+		p.awaitInk("the line before the pause", 0.03, 0.07, 0, 1, true)
+		p.awaitInk("a line in the pause", 0.15, 0.45, 0, 1, false)
+		p.awaitInk("the lone measurement", 0.48, 0.52, 0, 1, true)
+	})
+
+	part("Change asks about properties that a retained message has got meanwhile", func() {
+		retain := func(m packet.Publish) {
+			m.Topic, m.Payload, m.QoS, m.PacketID, m.Retain = []byte("setpoint"), []byte("1"), 1, gateway.NextID(), true
+			gateway.Write(&m)
+			mqtttest.Expect[*packet.Ack](gateway)
+		}
+		const stored = `fetch("/api/v1/retained/message?topic=setpoint").then((r) => r.json()).then((m) => m.payload)`
+		contentType := []byte("\x03\x00\x03x/y")
+		for _, added := range []packet.Publish{{HasExpiry: true, MessageExpiry: 600}, {Forward: contentType}} {
+			retain(packet.Publish{})
+			p.visit("#/none")
+			p.shows("h1", "No such page")
+			p.visit("#/retained/setpoint")
+			p.click("Change…")
+			p.fill("Payload", "2")
+			retain(added)
+			p.click("Publish")
+			p.shows("dialog", "has meanwhile given this message properties or an expiry")
+			p.awaitResult("the payload", stored, "1")
+			p.click("Save mine anyway")
+			p.awaitResult("the payload", stored, "2")
+		}
+	})
+
 	part("few samples with their own time are drawn one by one", func() {
 		sendTimed("plant/timed/few", "10", "11", "77")
 		openLast("plant/timed/few", 7*24*time.Hour)
@@ -180,5 +247,52 @@ func TestConsoleChartsWhatIsStored(t *testing.T) {
 		connect()
 		p.click("Save")
 		p.shows("dialog", "the client has connected again")
+	})
+
+	// checkGap sends two values before an interruption, and two after it.
+	checkGap := func(topic string, interrupt func()) {
+		send := func(value string) time.Time {
+			gateway.Publish(topic, value, 1)
+			at := time.Now()
+			p.shows(".chart ul", "Value "+value+" at")
+			return at
+		}
+		openTopic(topic)
+		p.shows(".topic", "Waiting for the first message")
+		send("20")
+		from := send("21")
+		interrupt()
+		to := send("80")
+		p.shows(".chart", "No line is drawn where it did not watch")
+		time.Sleep(time.Second) // a line needs a length
+		last := send("81")
+		awaitLine := func(what string, from, to time.Time, want bool) {
+			margin := to.Sub(from) / 2
+			p.visit("#/topics?" + url.Values{"topic": {topic}, "from": {from.Add(-margin).Format(time.RFC3339Nano)}, "to": {to.Add(margin).Format(time.RFC3339Nano)}}.Encode())
+			p.awaitInk(what, 0.45, 0.55, 0, 1, want)
+		}
+		awaitLine("the line after the gap", to, last, true)
+		awaitLine("a line through the gap", from, to, false)
+	}
+
+	part("a live line breaks where the browser was offline", func() {
+		checkGap("offline", func() {
+			p.run(`window.realFetch = fetch; window.fetch = () => Promise.reject(new TypeError("offline"))`)
+			p.shows(".topic", "does not answer")
+			p.run(`window.fetch = realFetch`)
+			p.lacks(".topic", "does not answer")
+		})
+	})
+
+	part("a live line breaks where the node was down", func() {
+		checkGap("restarted", func() {
+			n.kill()
+			p.shows(".topic", "does not answer")
+			n.start()
+			eventually(p.t, "the node", n.ready)
+			p.lacks(".topic", "does not answer")
+			gateway = mqtttest.DialTest(t, n.mqtt, packet.V5)
+			gateway.Connect(mqtttest.ID("gateway"), mqtttest.KeepAlive(0))
+		})
 	})
 }

@@ -35,7 +35,7 @@ const steps = [1, 5, 10, 30, 60, 120, 300, 600, 900, 1800, 3600, 10800, 21600, 8
 const powers = Array.from({ length: 16 }, (_, n) => 10 ** n);
 
 // Chart draws figures over time. data has the times in seconds, and then one array for each of
-// series. With whole the figures are whole numbers.
+// series. A line breaks at null. With whole the figures are whole numbers.
 export function Chart({ title, series, data, format, whole, note }) {
   const box = useRef();
   const plot = useRef();
@@ -56,7 +56,7 @@ export function Chart({ title, series, data, format, whole, note }) {
         { ...axis, values: (_, times) => times.map((t) => clock(t * 1000)), space: 80, size: 28, incrs: steps },
         { ...axis, values: (_, values) => values.map(format), size: (_, texts) => Math.max(72, ...(texts ?? []).map((t) => 7 * t.length + 16)), ...(whole && { incrs: [1, 2, 5].flatMap((n) => powers.map((p) => n * p)).sort((a, b) => a - b) }) },
       ],
-      series: [{}, ...series.map((s) => ({ stroke: colour(element, s.colour), width: 1.75, points: { show: false }, spanGaps: true }))],
+      series: [{}, ...series.map((s) => ({ stroke: colour(element, s.colour), width: 1.75, points: { show: false, size: 4, fill: colour(element, s.colour), filter: (u, i) => isolated(u.data[i]) } }))],
       hooks: { setCursor: [(u) => setPointed(u.cursor.idx ?? null)] },
     }, data, element);
     const resized = new ResizeObserver(() => u.setSize({ width: element.clientWidth, height }));
@@ -82,6 +82,9 @@ export function Chart({ title, series, data, format, whole, note }) {
     </figure>
   );
 }
+
+// isolated returns the places of the figures that no line touches.
+const isolated = (values) => values.flatMap((v, i) => (v != null && values[i - 1] == null && values[i + 1] == null ? [i] : []));
 
 // period returns what the time axis shows: at least ten seconds.
 function period(times) {

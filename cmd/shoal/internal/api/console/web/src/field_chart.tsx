@@ -7,6 +7,7 @@ import { fullName, rowName } from "./fields.ts";
 import { count, plural } from "./format.js";
 import { HistoryGaps } from "./history_gaps.tsx";
 import { href } from "./hooks.js";
+import { leftOutText } from "./left_out.ts";
 import type { Message } from "./messages.ts";
 import type { History } from "./model.ts";
 import type { Bounds } from "./numbers.ts";
@@ -14,7 +15,7 @@ import { Notice } from "./parts.jsx";
 import { type Past, usePast } from "./past.ts";
 import { save } from "./payload.tsx";
 import { moment, Plot, spanText } from "./plot.tsx";
-import { faultsOf, type Point, pointsOf } from "./points.ts";
+import { faultsOf, type Point, pointsOf, unwatchedOf } from "./points.ts";
 import type { Range } from "./range.ts";
 import { someNames } from "./reading_notes.tsx";
 
@@ -72,10 +73,10 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
   const found = sources.flatMap((s, n) => {
     const label = labels[n] ?? "";
     const live = s.live.filter((m) => m.time >= from && m.time <= to);
-    if (!s.history) return [{ row: s.topic, label, points: pointsOf(live, field), faults: faultsOf(live, field) }];
+    if (!s.history) return [{ row: s.topic, label, points: pointsOf(live, field), faults: faultsOf(live, field), unwatched: unwatchedOf(live) }];
     return rowsOf(past, s.topic, device).map((row) => {
       const own = device ? "" : shown(row.slice(s.topic.length + 1), 80);
-      return { row, label: !own ? label : sources.length > 1 ? `${label}#${own}` : own, points: past.points.get(row) ?? [], faults: past.faults.filter((f) => f.row === row).map((f) => f.time) };
+      return { row, label: !own ? label : sources.length > 1 ? `${label}#${own}` : own, points: past.points.get(row) ?? [], faults: past.faults.filter((f) => f.row === row).map((f) => f.time), unwatched: [] };
     });
   });
   const isEmpty = found.every((l) => l.points.length === 0);
@@ -84,6 +85,8 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
   if (!isEmpty || found.length > 1) for (const { row } of found) order.set(row, order.get(row) ?? order.size);
   const lines = found.map((line) => ({ ...line, colour: `--series-${(order.get(line.row) ?? 0) % colours + 1}` }));
   const faults = lines.flatMap((l) => l.faults);
+  const resumed = sources.flatMap((s) => (s.history ? [] : s.live.slice(1))).filter((m) => m.afterGap && m.time >= from && m.time <= to).map((m) => m.time);
+  const leftOut = leftOutText(past.leftOut);
   const items = [...new Set(lines.flatMap((l) => mixedItems(l.points)))];
   const exportCSV = (): void => save("chart.csv", csv(["topic", "field", "start", "count", "min", "mean", "max"],
     lines.flatMap((l) => l.points.map((p) => [l.row, field || "value", new Date(p.time), p.count, p.min, p.mean, p.max]))));
@@ -100,8 +103,9 @@ export function FieldChart({ field, device = "", unit, bounds, sources, range, t
       {past.error && <Notice tone="bad">The chart is not complete: {shown(past.error.message, 500)}.</Notice>}
       {lines.length > maxLines && <Notice>The chart has {maxLines} of {count(lines.length)} devices. Choose another one on the page <a href={href("readings", undefined, { filter: stored[0]?.topic })}>Readings</a>.</Notice>}
       {faults.length > 0 && <Notice>No number in {plural(faults.length, "sample")}, last at {moment(faults.reduce((a, b) => Math.max(a, b)))}. No line is drawn through these.</Notice>}
-      {past.unsearched > 0 && <Notice>Up to {plural(past.unsearched, "message")} of this range had no number in this field. Zoom in to see whether the line breaks there.</Notice>}
-      {past.hasTooLate && <Notice>Some samples came too late to be placed by their time, and are missing.</Notice>}
+      {past.unsearched > 0 && <Notice>Up to {plural(past.unsearched, "sample")} of this range had no number in this field. Zoom in to see whether the line breaks there.</Notice>}
+      {resumed.length > 0 && <Notice>This page may have missed messages, last before {moment(Math.max(...resumed))}. No line is drawn where it did not watch.</Notice>}
+      {leftOut && <Notice>The chart leaves out up to {leftOut}.</Notice>}
       {past.gaps.length > 0 && <HistoryGaps of="chart" gaps={past.gaps} to={to} />}
       {past.hasMissed && <Notice>The history has lost messages of this range.</Notice>}
       <p class="hint">

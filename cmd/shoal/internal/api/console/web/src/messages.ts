@@ -15,6 +15,8 @@ export interface Message {
   retain?: boolean;
   size: number;
   truncated?: boolean;
+  // afterGap means that the page may have missed messages just before this one.
+  afterGap?: boolean;
   properties?: MessageProperties;
   payload: Decoded;
   readings: MessageReadings;
@@ -23,8 +25,6 @@ export interface Message {
 export interface Collected {
   messages: Message[]; // the oldest first
   skipped?: boolean;
-  // interrupted means that the page did not ask for so long that the nodes stopped keeping the messages.
-  interrupted?: boolean;
   silent?: SilentNode[];
 }
 
@@ -34,9 +34,27 @@ const readingBytes = 50;
 const retainedEvery = 5000; // milliseconds
 const followTime = 10_000; // as in package topics
 
+interface State {
+  collected: Collected;
+  cursor?: string;
+  askedAt?: number;
+  hasFailed?: boolean;
+  // isInGap: no message has come since the page watches again.
+  isInGap?: boolean;
+  refusal?: Problem;
+  retainedAt: number;
+}
+
+const namesOf = (silent: SilentNode[] = []): string => silent.map((n) => n.node).sort().join();
+
+// wasInterrupted reports whether a node may have stopped keeping the messages since the last answer: it does so if nobody asks,
+// and if it restarts.
+const wasInterrupted = ({ askedAt, hasFailed, collected }: State, silent?: SilentNode[]): boolean =>
+  askedAt !== undefined && (hasFailed === true || Date.now() - askedAt > followTime || namesOf(silent) !== namesOf(collected.silent));
+
 // useMessages collects the messages of a topic. A component must not change the topic.
 export function useMessages(topic: string): Poll<Collected> {
-  const state = useRef<{ collected: Collected; cursor?: string; askedAt?: number; refusal?: Problem; retainedAt: number }>({ collected: { messages: [] }, retainedAt: 0 }).current;
+  const state = useRef<State>({ collected: { messages: [] }, retainedAt: 0 }).current;
   return usePoll(async (signal) => {
     if (state.refusal) throw state.refusal; // each refusal is a line in the audit log
     let page;
@@ -44,18 +62,23 @@ export function useMessages(topic: string): Poll<Collected> {
       page = await get("topic/messages", { topic, cursor: state.cursor, readings: true }, signal);
     } catch (error) {
       if (error instanceof Problem && (error.status === 400 || error.status === 403)) state.refusal = error;
+      state.hasFailed = true;
       throw error;
     }
-    let messages = page.items.length ? [...state.collected.messages, ...page.items.map(fromLive)] : state.collected.messages;
+    // The first answer after an interruption may have messages from both sides of the gap, or only from before it.
+    const isResumed = wasInterrupted(state, page.silent);
+    const fresh = page.items.map((m, i) => ({ ...fromLive(m), afterGap: isResumed || (i === 0 && state.isInGap) }));
+    state.isInGap = isResumed || (fresh.length === 0 && state.isInGap);
+    state.hasFailed = false;
+    let messages: Message[] = fresh.length ? [...state.collected.messages, ...fresh] : state.collected.messages;
     if (messages.length === 0 && Date.now() - state.retainedAt > retainedEvery || state.cursor === undefined) {
       state.retainedAt = Date.now();
       const stored = await get("retained/message", { topic, readings: true }, signal).then(fromRetained, () => undefined);
       if (stored) messages = withRetained(messages, stored);
     }
-    const interrupted = state.collected.interrupted === true || (page.items.length > 0 && Date.now() - (state.askedAt ?? Infinity) > followTime);
     state.cursor = page.next;
     state.askedAt = Date.now();
-    state.collected = { messages: latest(messages), skipped: state.collected.skipped ?? page.skipped, interrupted, silent: page.silent };
+    state.collected = { messages: latest(messages), skipped: state.collected.skipped ?? page.skipped, silent: page.silent };
     return state.collected;
   }, 1000, []);
 }
@@ -82,7 +105,7 @@ export function fromHistory(m: HistoryMessage, history: string): Message {
 function withRetained(messages: Message[], stored: Message): Message[] {
   const same = messages.findLast((m) => m.retain && m.size === stored.size && commonEnds(m.payload.bytes, stored.payload.bytes)[0] === m.payload.bytes.length);
   if (!same) return messages.some((m) => m.retain) ? messages : [stored, ...messages];
-  return messages.map((m) => (m === same && m.truncated ? { ...stored, time: m.time, node: m.node } : m));
+  return messages.map((m) => (m === same && m.truncated ? { ...stored, time: m.time, node: m.node, afterGap: m.afterGap } : m));
 }
 
 // latest drops the oldest messages if there are too many. It keeps two, however large they are.

@@ -3,9 +3,10 @@ import { useMemo, useRef, useState } from "preact/hooks";
 import { get, type Params, type Problem } from "./api.js";
 import { rowName } from "./fields.ts";
 import { type Poll, usePoll } from "./hooks.js";
+import { type LeftOut, sumLeftOut } from "./left_out.ts";
 import { fromHistory, type Message } from "./messages.ts";
 import type { History, HistoryGap, HistoryMessage, HistoryMessages, HistoryPage, HistorySamples } from "./model.ts";
-import { type Point, tick } from "./points.ts";
+import { faultsOf, type Point, tick } from "./points.ts";
 import { intervalOf, iso, type Range } from "./range.ts";
 import { ownTenant } from "./role.ts";
 
@@ -75,7 +76,7 @@ interface Sample {
   number?: number;
 }
 
-// Part is a time that is being read. It counts the numbers so far, and the messages that had none.
+// Part is a time that is being read. It counts the numbers so far, and the messages and samples that had none.
 interface Part {
   since: number;
   until: number;
@@ -83,12 +84,16 @@ interface Part {
   isSummed?: boolean;
   numbers: number;
   others: number;
+  leftOut: LeftOut;
 }
 
-// Faults has the samples that were no number, and the parts that are too long to search for them.
+const newPart = (since: number, until: number): Part => ({ since, until, numbers: 0, others: 0, leftOut: {} });
+
+// Faults has the samples that were no number, the parts that are too long to search for them, and those that leave something out.
 interface Faults {
   found: Sample[];
   unsearched: Part[];
+  incomplete: Part[];
 }
 
 // Late samples make a chart read its range again: after at least this pause, and for at most this share of the time.
@@ -103,15 +108,14 @@ class StatsReader {
   points = new Map<string, Point[]>();
   // gaps has the times that the points lack, by their reason and beginning.
   readonly gaps = new Map<string, HistoryGap>();
-  faults: Faults = { found: [], unsearched: [] };
+  faults: Faults = { found: [], unsearched: [], incomplete: [] };
   hasMissed = false;
-  hasTooLate = false;
   isComplete = false;
   // isSplit: each point is one reading at its own time.
   isSplit = false;
 
   readonly #settled: Points = new Map();
-  #settledFaults: Faults = { found: [], unsearched: [] };
+  #settledFaults: Faults = { found: [], unsearched: [], incomplete: [] };
   #settledUntil = 0;
   #rereadAt = Infinity;
   // #unfinished is the read that goes on after a failure.
@@ -121,7 +125,7 @@ class StatsReader {
   #singles = new Map<string, Sample[]>();
 
   constructor(readonly history: string, readonly field: string, readonly device: string, readonly topics: string[], readonly interval: number,
-    readonly hasTime: boolean, readonly hasDevice: boolean) {}
+    readonly hasTime: boolean) {}
 
   // update reads from since to until, which may be Infinity. During the first read it calls progress after each page.
   async update(since: number, until: number, newest: number, signal: AbortSignal, progress: () => void): Promise<void> {
@@ -131,11 +135,11 @@ class StatsReader {
     if (began > this.#rereadAt && !this.#unfinished) {
       this.#settled.clear();
       this.gaps.clear();
-      this.#settledFaults = { found: [], unsearched: [] };
+      this.#settledFaults = { found: [], unsearched: [], incomplete: [] };
       [this.#settledUntil, this.#rereadAt] = [0, Infinity];
     }
     const [begin, end] = [Math.max(since, this.#settledUntil), Math.min(until, newest)];
-    if (begin < end) this.#unfinished ??= { since: begin, until: end, numbers: 0, others: 0 };
+    if (begin < end) this.#unfinished ??= newPart(begin, end);
     if (this.#unfinished) {
       await this.#read(this.#unfinished, this.#settled, this.#settledFaults, signal, () => {
         if (this.isComplete) return;
@@ -144,14 +148,14 @@ class StatsReader {
       });
       [this.#settledUntil, this.#unfinished] = [this.#unfinished.until, undefined];
     }
-    const { found, unsearched } = this.#settledFaults;
-    this.#settledFaults = { found: found.filter((s) => s.time >= since), unsearched: unsearched.filter((p) => p.until > since) };
+    const { found, unsearched, incomplete } = this.#settledFaults;
+    this.#settledFaults = { found: found.filter((s) => s.time >= since), unsearched: unsearched.filter((p) => p.until > since), incomplete: incomplete.filter((p) => p.until > since) };
     for (const points of this.#settled.values()) for (const time of points.keys()) if (time < since) points.delete(time);
 
     const all: Points = new Map([...this.#settled].map(([topic, points]) => [topic, new Map(points)]));
     const rest = Math.max(since, this.#settledUntil);
     const faults = structuredClone(this.#settledFaults);
-    if (rest < until) await this.#read({ since: rest, until, numbers: 0, others: 0 }, all, faults, signal);
+    if (rest < until) await this.#read(newPart(rest, until), all, faults, signal);
     await this.#split(all, signal);
     if ((this.hasTime || ownTenant()) && this.#rereadAt === Infinity) this.#rereadAt = began + Math.max(minRereadPause, (performance.now() - began) / rereadShare);
     this.#show(all);
@@ -166,10 +170,24 @@ class StatsReader {
       if (part.cursor) progress?.();
       else part.isSummed = true;
     }
-    // The node counts only messages without any number. With keys, a fault may share its message with numbers.
-    if (part.others === 0 && (part.numbers === 0 || !(this.hasTime || this.hasDevice))) return;
-    if (part.numbers + part.others > maxSearched) faults.unsearched.push(part);
-    else faults.found = faults.found.concat((await this.#readSamples(part.since, part.until, signal)).filter((s) => s.number === undefined));
+    if (part.others > 0) {
+      if (part.numbers + part.others > maxSearched) faults.unsearched.push(part);
+      else faults.found = faults.found.concat(await this.#readFaults(part.since, part.until, signal));
+    }
+    if (Object.keys(part.leftOut).length > 0) faults.incomplete.push(part);
+  }
+
+  // #readFaults reads whole messages for the bare value, because a payload such as E04 gives no sample.
+  async #readFaults(since: number, until: number, signal: AbortSignal): Promise<Sample[]> {
+    if (this.field !== "") return (await this.#readSamples(since, until, signal)).filter((s) => s.number === undefined);
+    const faults: Sample[] = [];
+    let cursor: string | undefined;
+    do {
+      const page: HistoryMessages = await get("history/messages", { ...this.#query(since, until, cursor), device: undefined, readings: true, limit: 1000 }, signal);
+      faults.push(...page.items.flatMap(({ topic, time, readings = {} }) => faultsOf([{ time: Date.parse(time), readings }], "").map((at) => ({ row: topic, time: at }))));
+      cursor = page.next;
+    } while (cursor);
+    return faults;
   }
 
   // #split replaces each interval by its readings, if there are few in all. Several may have one time, so no interval is short enough.
@@ -218,9 +236,9 @@ class StatsReader {
       add(into, rowName({ topic, device }), { time: Date.parse(start), span: this.interval, ...figures });
       part.numbers += figures.count;
     }
-    part.others += page.without_number ?? 0;
+    part.others += (page.without_number ?? 0) + (page.not_numbers ?? 0);
+    part.leftOut = sumLeftOut([part.leftOut, page]);
     part.cursor = page.next;
-    this.hasTooLate ||= Boolean(page.too_late);
     this.hasMissed ||= Boolean(page.missed);
     for (const gap of page.gaps ?? []) this.gaps.set(JSON.stringify([gap.text, gap.since]), gap);
   }
@@ -235,7 +253,7 @@ export interface Past {
   points: Map<string, Point[]>;
   // faults are the samples that were no number.
   faults: Sample[];
-  // unsearched counts messages without a number whose times are unknown.
+  // unsearched counts messages and samples without a number whose times are unknown.
   unsearched: number;
   interval: number;
   isComplete: boolean;
@@ -245,8 +263,8 @@ export interface Past {
   gaps: HistoryGap[];
   // hasMissed means that a history had lost messages of the range.
   hasMissed: boolean;
-  // hasTooLate means that samples are left out, because they came too long after their time.
-  hasTooLate: boolean;
+  // leftOut may also count what a moving range has passed.
+  leftOut: LeftOut;
   error?: Problem;
 }
 
@@ -257,8 +275,7 @@ export function usePast(topics: { topic: string; history: History }[], field: st
   latest.current = { topics, from };
   const readers = useMemo(() => [...new Set(topics.map((t) => t.history.name))].map((name) => {
     const own = topics.filter((t) => t.history.name === name);
-    const has = (key: "device" | "time"): boolean => own.some((t) => hasKey(t.history, t.topic, key));
-    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, has("time"), has("device"));
+    return new StatsReader(name, field, device, own.map((t) => t.topic), interval, own.some((t) => hasKey(t.history, t.topic, "time")));
   }), [JSON.stringify([topics.map(({ topic, history: h }) => [topic, h.name, h.erased, h.device, h.time, h.time_format, h.time_zone, h.for_topics]), field, device, range])]);
   const [, setPages] = useState(0);
   const { error } = usePoll(async (signal) => {
@@ -272,7 +289,8 @@ export function usePast(topics: { topic: string; history: History }[], field: st
     unsearched: readers.flatMap((r) => r.faults.unsearched).reduce((n, part) => n + part.others, 0),
     points: new Map(readers.flatMap((r) => [...r.points])), interval, error,
     isComplete: readers.every((r) => r.isComplete), isSplit: readers.every((r) => r.isSplit), hasMissed: readers.some((r) => r.hasMissed),
-    hasTooLate: readers.some((r) => r.hasTooLate), gaps: readers.flatMap((r) => [...r.gaps.values()]).filter((g) => !g.until || Date.parse(g.until) > from),
+    leftOut: sumLeftOut(readers.flatMap((r) => r.faults.incomplete.map((part) => part.leftOut))),
+    gaps: readers.flatMap((r) => [...r.gaps.values()]).filter((g) => !g.until || Date.parse(g.until) > from),
   };
 }
 

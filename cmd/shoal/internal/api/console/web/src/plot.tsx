@@ -14,6 +14,8 @@ export interface Line {
   points: Point[];
   // faults are the times of samples that were no number.
   faults: number[];
+  // unwatched has a time in each pause of which messages may be missing.
+  unwatched: number[];
 }
 
 interface Props {
@@ -120,12 +122,12 @@ function nearest(points: Point[], time: number, within: number): Point | undefin
 
 const median = (numbers: number[]): number => numbers.toSorted((a, b) => a - b)[(numbers.length - 1) >> 1] ?? 0;
 
-// breaks returns the pauses through which no line may be drawn: the long ones, and those that may have a fault.
-function breaks({ points, faults }: Line): { from: number; to: number }[] {
+// breaks returns the pauses through which no line may be drawn: the long ones, and those that may have a fault or were not watched.
+function breaks({ points, faults, unwatched }: Line): { from: number; to: number }[] {
   const pauses = points.slice(1).map((p, i) => ({ from: points[i]!.time, to: p.time, end: Math.floor(p.time) + (p.span ?? 1) }));
   const usual = Math.max(median(pauses.map((p) => p.to - p.from)), 1000);
   const longest = usual * Math.max(sampleGaps / median(points.map((p) => p.count)), pointGaps);
-  const times = faults.toSorted((a, b) => a - b);
+  const times = [...faults, ...unwatched].sort((a, b) => a - b);
   let next = 0; // the first fault that is not before the pause
   return pauses.filter((p) => {
     while ((times[next] ?? Infinity) < Math.floor(p.from)) next++;

@@ -31,6 +31,12 @@ export function pointsOf(messages: Pick<Message, "time" | "readings">[], field: 
   });
 }
 
-// faultsOf returns the times at which a field had something else than a number.
-export const faultsOf = (messages: Message[], field: string): number[] =>
-  messages.flatMap((m) => readingsOf(m, field).filter((r) => r.number === undefined).map(() => m.time));
+// faultsOf returns the times at which a field had something else than a number. A message may lack a named field, because
+// devices send only what has changed. The bare value is the whole payload, so every other payload is a fault.
+export const faultsOf = (messages: Pick<Message, "time" | "readings">[], field: string): number[] => messages.flatMap((m) => {
+  const own = readingsOf(m, field);
+  return field === "" && own.length === 0 ? [m.time] : own.filter((r) => r.number === undefined).map(() => m.time);
+});
+
+// unwatchedOf returns a time in each pause that the page has not watched. That includes the one after a stored retained message.
+export const unwatchedOf = (messages: Message[]): number[] => messages.slice(1).filter((m, i) => m.afterGap === true || !messages[i]?.node).map((m) => m.time - 1);

@@ -3,7 +3,7 @@ import { useState } from "preact/hooks";
 import { get, post } from "./api.js";
 import { bytesOf, decode, hex } from "./decode.ts";
 import { saveEdits } from "./edit.ts";
-import { Check, Choice, FormDialog, Input, type Values } from "./form.tsx";
+import { Check, Choice, FormDialog, Input, Question, type Values } from "./form.tsx";
 import { bytes, clock } from "./format.js";
 import type { RetainedMessage } from "./model.ts";
 import { Field, Notice } from "./parts.jsx";
@@ -54,25 +54,38 @@ function fieldsOf(m: RetainedMessage): Record<"payload" | "form" | "qos", string
   return { payload: isText ? text : hex(bytes), form: !isText ? "hex" : lines ? "json" : "text", qos: String(m.qos) };
 }
 
+// propertiesOf lists what a change removes. The expiry has no value here, because that counts down.
+const propertiesOf = (m: RetainedMessage): string[] => [
+  ...Object.entries(m.properties ?? {}).filter(([name]) => name !== "expiry_seconds").map((p) => JSON.stringify(p)),
+  ...m.expires_seconds === undefined ? [] : ["expiry"],
+];
+
 // ChangeRetained replaces a retained message by publishing another one.
 export function ChangeRetained({ message, close }: { message: RetainedMessage; close: () => void }): VNode {
   const [seen] = useState(message); // the page behind the dialog moves on
   const { topic } = seen;
   const [latest, setLatest] = useState(message);
-  const read = async (): Promise<RetainedMessage> => {
-    const now = await get("retained/message", { topic });
-    setLatest(now);
-    return now;
+  // The user has agreed to replace known.
+  const save = (v: Values, known: RetainedMessage): Promise<ComponentChildren> => {
+    let now = known;
+    const read = async (): Promise<RetainedMessage> => {
+      now = await get("retained/message", { topic });
+      setLatest(now);
+      return now;
+    };
+    return saveEdits({ read, fieldsOf, together: ["payload", "form", "qos"] }, known, v, async () => {
+      if (!(v.text("form") === "hex" ? v.text("payload").trim() : v.text("payload"))) throw new Error("An empty payload would delete the message: use Delete for that");
+      if (propertiesOf(now).some((p) => !propertiesOf(known).includes(p))) {
+        throw new Question("Nothing was saved, because somebody else has meanwhile given this message properties or an expiry, which saving would remove",
+          [["Save mine anyway", () => save(v, now)]]);
+      }
+      return void await post("publish", { topic, qos: Number(v.text("qos")), retain: true, ...payloadOf(v.text("form"), v.text("payload")) });
+    });
   };
-  const save = (v: Values): Promise<ComponentChildren> => saveEdits({ read, fieldsOf, together: ["payload", "form", "qos"] }, seen, v, async () => {
-    if (!(v.text("form") === "hex" ? v.text("payload").trim() : v.text("payload"))) throw new Error("An empty payload would delete the message: use Delete for that");
-    return void await post("publish", { topic, qos: Number(v.text("qos")), retain: true, ...payloadOf(v.text("form"), v.text("payload")) });
-  });
-  const hasProperties = latest.expires_seconds !== undefined || Object.keys(latest.properties ?? {}).length > 0;
   return (
-    <FormDialog title="Change this retained message" action="Publish" submit={save} close={close}>
+    <FormDialog title="Change this retained message" action="Publish" submit={(v) => save(v, seen)} close={close}>
       <PayloadFields {...fieldsOf(seen)} />
-      {hasProperties && <Notice>The new message has none of the properties of this one, and does not expire.</Notice>}
+      {propertiesOf(latest).length > 0 && <Notice>The new message has none of the properties of this one, and does not expire.</Notice>}
       <p class="hint">Present subscribers get the new message too.</p>
     </FormDialog>
   );

@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { get } from "./api.js";
 import { shown } from "./decode.ts";
 import { bytes } from "./format.js";
+import { type LeftOut, leftOutText, sumLeftOut } from "./left_out.ts";
 import type { History, HistorySamples } from "./model.ts";
 import { Notice } from "./parts.jsx";
 import { save } from "./payload.tsx";
@@ -39,20 +40,25 @@ export function ExportSamples(props: Props): VNode {
   const running = useRef<AbortController>(undefined);
   const [size, setSize] = useState<number>(); // while it runs
   const [problem, setProblem] = useState<string>();
+  const [leftOut, setLeftOut] = useState(""); // of the saved file
   useEffect(() => () => running.current?.abort(), []);
   const run = async (): Promise<void> => {
     const { signal } = running.current = new AbortController();
     const parts: Blob[] = []; // a browser may keep these on disk
+    let counts: LeftOut = {};
     setProblem(undefined);
+    setLeftOut("");
     setSize(0);
     try {
       for await (const page of pagesOf(props, signal)) {
         const part = new Blob([parts.length === 0 ? page.csv_head ?? "" : "", ...page.csv ?? []]);
         parts.push(part);
+        counts = sumLeftOut([counts, page]);
         setSize((n) => (n ?? 0) + part.size);
         if (page.missed) setProblem("The file is incomplete: the history has lost messages of this range");
       }
       save("samples.csv", new Blob(parts, { type: "text/csv" }));
+      setLeftOut(leftOutText(counts));
     } catch (err) {
       if (!signal.aborted) setProblem(`The export has failed: ${shown((err as Error).message, 500)}`);
     }
@@ -61,9 +67,10 @@ export function ExportSamples(props: Props): VNode {
   return (
     <>
       <p class="hint">
-        {size === undefined ? <><button onClick={() => void run()}>Export CSV</button> Every stored sample of this range, with a column for each field.</>
+        {size === undefined ? <><button onClick={() => void run()}>Export CSV</button> The stored samples of this range, with a column for each field.</>
           : <><button onClick={() => running.current?.abort()}>Cancel</button> <span role="status">Exporting: {bytes(size)} so far…</span></>}
       </p>
+      {leftOut && <Notice>The file leaves out {leftOut}.</Notice>}
       {problem && <Notice tone="bad">{problem}.</Notice>}
     </>
   );

@@ -51,7 +51,7 @@ export function Topic({ topic, now, params, set, publish }: Props): VNode {
       </header>
       {error?.status === 403 ? <Notice>You may not read payloads: {error.message}.</Notice> : <Stale error={error} at={at} />}
       {data?.skipped && <Notice>Messages came faster than the console fetches them, so it shows a sample. Subscribers are not affected.</Notice>}
-      {data?.interrupted && <p class="hint">Messages from while this page was hidden or had no answer may be missing.</p>}
+      {data?.messages.some((m) => m.afterGap) && <p class="hint">Messages from while this page was hidden or had no answer may be missing.</p>}
       <Silent nodes={data?.silent} />
       {data && <Charts topic={topic} messages={messages} current={message} histories={histories} now={now} params={params} set={set} />}
       {last.error && <Notice tone="bad">The last message of the history is unknown: {shown(last.error.message, 500)}.</Notice>}
