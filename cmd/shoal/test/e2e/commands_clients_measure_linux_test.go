@@ -36,7 +36,7 @@ func (r *commandRun) openConsole() {
 		p.open("about:blank")
 	}
 	show("users", "declared-") // the browser's first page is slow
-	for _, page := range [][2]string{{"clients", "east-"}, {"devices", "declared-"}, {"users", "declared-"}, {"topics", "status"}, {"readings?filter=plant/data/%2B", "sensor-"}} {
+	for _, page := range [][2]string{{"clients", "east-"}, {"devices", " devices, "}, {"users", "declared-"}, {"topics", "status"}, {"readings?filter=plant/data/%2B", "sensor-"}} {
 		name, _, _ := strings.Cut(page[0], "?")
 		r.call("console: "+name, "", 3, func() { show(page[0], page[1]) })
 	}
