@@ -31,10 +31,44 @@ func Format(d *types.Definitions) ([]byte, error) {
 		}
 	}
 	quoteDoubtful(root.Node)
+	if len(root.Content) == 0 {
+		return encode(root.Node)
+	}
+	var text []byte
+	for pair := range slices.Chunk(root.Content, 2) {
+		for i, piece := range piecesOf(pair[1]) {
+			more, err := encode(&yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{pair[0], piece}})
+			if err != nil {
+				return nil, err
+			}
+			if i > 0 {
+				_, more, _ = bytes.Cut(more, []byte("\n")) // the key again
+			}
+			text = append(text, more...)
+		}
+	}
+	return text, nil
+}
+
+// itemsInPiece bounds the memory of the encoder, which keeps several KB for each item until its document ends.
+const itemsInPiece = 200
+
+// piecesOf divides a long list into shorter ones.
+func piecesOf(n *yaml.Node) (pieces []*yaml.Node) {
+	if n.Kind != yaml.SequenceNode || n.Style == yaml.FlowStyle || len(n.Content) <= itemsInPiece {
+		return []*yaml.Node{n}
+	}
+	for items := range slices.Chunk(n.Content, itemsInPiece) {
+		pieces = append(pieces, &yaml.Node{Kind: yaml.SequenceNode, Content: items})
+	}
+	return pieces
+}
+
+func encode(n *yaml.Node) ([]byte, error) {
 	var text bytes.Buffer
 	out := yaml.NewEncoder(&text)
 	out.SetIndent(2)
-	err := cmp.Or(out.Encode(root.Node), out.Close())
+	err := cmp.Or(out.Encode(n), out.Close())
 	return text.Bytes(), err
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -136,7 +135,7 @@ func listFileUsers(cmd *cobra.Command, file string, _ []string) error {
 	}
 	users := f.Users()
 	return cli.OutputOf(cmd).Write(cmd.OutOrStdout(), users, func(out io.Writer) error {
-		w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+		w := cli.NewTableWriter(out)
 		fmt.Fprintln(w, "USER\tHASH")
 		for _, u := range users {
 			fmt.Fprintf(w, "%s\t%s\n", cli.Visible(u.Name), u.Hash)

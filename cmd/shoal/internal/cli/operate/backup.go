@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -279,7 +278,7 @@ func summarizeBackup(c *backup.Contents) backupSummary {
 
 func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 	x := summarizeBackup(c)
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "backup\t%s\ntaken\t%s, by version %s\ncluster\t%s, %d shards\nsize\t%d bytes\n",
 		x.ID, x.Taken.Format(time.RFC3339), orDash(x.Build), orDash(x.ClusterID), x.Shards, x.Bytes)
 	fmt.Fprintf(w, "sessions\t%d\nsubscriptions\t%d\nqueued messages\t%d\nretained messages\t%d\nWills\t%d\nQoS 2 exchanges\t%d\n",

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -51,7 +50,7 @@ func (a *apiClient) connectors(ctx context.Context) (page report.Page[connector.
 }
 
 func writeConnectors(out io.Writer, page report.Page[connector.Status]) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "NAME\tKIND\tSTATE\tNODE\tQUEUED\tOLDEST\tFULL IN\tDROPPED\tSET ASIDE\tMANAGED BY")
 	var notes []string
 	for _, s := range page.Items {
@@ -127,7 +126,7 @@ func connectorShowCommand() *cobra.Command {
 }
 
 func writeConnector(out io.Writer, s *connector.Status) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	row := func(name, text string) {
 		if text != "" {
 			fmt.Fprintf(w, "%s\t%s\n", name, oneLine(text))

@@ -10,7 +10,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -183,7 +182,7 @@ func writeTested(out io.Writer, payload []byte, t *connector.Tested) error {
 	if text := strings.Join(strings.Fields(string(payload)), " "); strconv.CanBackquote(text) && text != "" {
 		shown += cli.Visible(fmt.Sprintf(": %.500s", text))
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "topic\t%s\npayload\t%s\n", quoteName(t.Topic), shown)
 	if len(t.Rows) > 0 {
 		fmt.Fprintf(w, "\n%s\n", strings.Join(t.Columns, "\t"))

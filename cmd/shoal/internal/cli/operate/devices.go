@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -143,7 +142,7 @@ func clientShowCommand() *cobra.Command {
 }
 
 func writeDevice(out io.Writer, d *devices.Device, heldBack ...health.Delay) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	line := func(name, format string, args ...any) { fmt.Fprintf(w, "%s\t%s\n", name, fmt.Sprintf(format, args...)) }
 	line("client", "%s", orDash(quoteName(d.Client)))
 	line("user", "%s", orDash(quoteName(d.User)))

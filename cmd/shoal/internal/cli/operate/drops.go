@@ -8,12 +8,12 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/losses"
 )
 
@@ -144,7 +144,7 @@ func writeDrops(out io.Writer, page *report.Page[types.Drop], silent []string) e
 	slices.SortFunc(rows, func(a, b row) int {
 		return cmp.Or(cmp.Compare(b.lastHour, a.lastHour), cmp.Compare(b.ever, a.ever), strings.Compare(a.where+a.reason, b.where+b.reason))
 	})
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "LAST HOUR\tIN ALL\tWHERE\tWHY")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", r.lastHour, r.ever, dropPlaceTexts[r.where], cmp.Or(dropReasonTexts[r.where][r.reason], r.reason))

@@ -5,7 +5,6 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -45,7 +44,7 @@ The other nodes list the connections that have ended with a node.`,
 }
 
 func writeEnded(out io.Writer, list []types.Ended) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "TIME\tNODE\tCLIENT\tUSER\tFROM\tTIMES\tWHY")
 	for _, e := range list {
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%s\n", e.Time.Local().Format(time.DateTime), e.Node, orDash(quoteName(e.Client)), orDash(quoteName(e.User)),

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -120,7 +119,7 @@ func addErased(last, earlier types.Erased) types.Erased {
 }
 
 func writeErased(out io.Writer, q types.Erasure, e *types.Erased) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	if q.DryRun {
 		fmt.Fprintln(w, "WOULD ERASE FROM\tMESSAGES")
 	} else {

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -243,7 +242,7 @@ func (a *apiClient) histories(ctx context.Context) (page report.Page[histories.S
 }
 
 func writeHistories(out io.Writer, page report.Page[histories.Status]) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "NAME\tMESSAGES\tSIZE\tOLDEST\tLIMITS\tTOPICS\tREACH\tEXPECTED\tMANAGED BY")
 	for _, s := range page.Items {
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name, s.Messages, sizeText(float64(s.Bytes)), localTimeText(s.Oldest), historyLimitsText(&s),
@@ -278,7 +277,7 @@ func historyShowCommand() *cobra.Command {
 }
 
 func writeHistory(out io.Writer, s *histories.Status) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "history\t%s\ntopics\t%s\nlimits\t%s\n", s.Name, oneLine(strings.Join(s.Topics, ", ")), historyLimitsText(s))
 	if keys := s.Text(); keys != "" {
 		fmt.Fprintf(w, "keys\t%s\n", oneLine(keys))

@@ -11,7 +11,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -249,7 +248,7 @@ func missingShardsError(shards []string) error {
 }
 
 func (l listCommand[T]) print(out io.Writer, all report.Page[T]) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	l.write(w, all.Items)
 	if all.Next != "" {
 		fmt.Fprintf(w, "\nThere may be more: continue with --cursor %s\n", value.VisibleShellWord(all.Next))

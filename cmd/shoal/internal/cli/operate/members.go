@@ -5,9 +5,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/shoalmq/shoal/cluster/report"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 // writeMembers prints one line for each node, and the reason if moves of replicas have to
@@ -17,7 +17,7 @@ func writeMembers(out io.Writer, o *report.Overview) error {
 		_, err := fmt.Fprintln(out, "this node has not joined the cluster yet: shoal cluster status says what it waits for")
 		return err
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "NODE\tSTATE\tREADY\tLEADS\tREPLICAS\tDISK FREE\tBUILD\tVERSION\tBOOT\tDISK\tMQTT\tHTTP\tHOST")
 	for _, m := range o.Members {
 		state := m.State
@@ -52,7 +52,7 @@ func writeRoundTrips(out io.Writer, o *report.Overview) error {
 	if len(up) < 2 || !slices.ContainsFunc(up, func(m report.Member) bool { return len(m.RoundTrips) > 0 }) {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprint(w, "\nROUND TRIP")
 	for _, to := range up {
 		fmt.Fprint(w, "\tto ", to.Node)
@@ -131,7 +131,7 @@ func writeWaiting(out io.Writer, o *report.Overview) error {
 
 // writeShards prints one line for each shard.
 func writeShards(out io.Writer, o *report.Overview) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "SHARD\tLEADER\tSLOTS\tSESSIONS\tQUEUED\tRETAINED\tOUTBOX\tREPLICAS")
 	for _, s := range o.Shards {
 		var replicas []string

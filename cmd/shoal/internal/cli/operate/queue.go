@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,7 +81,7 @@ properties. --filter reads through the queue, so add --newer-than for a long one
 }
 
 func writeQueue(out io.Writer, page *types.QueuePage) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintln(w, "QUEUED\tSTATE\tQOS\tTOPIC\tBYTES\tPAYLOAD")
 	for _, m := range page.Items {
 		payload, more, state := m.Payload+string(m.PayloadBase64), "", "waiting"

@@ -8,7 +8,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -37,7 +36,7 @@ func writeRetainedMessage(out io.Writer, m *types.RetainedMessage) error {
 	if m.Publisher != "" {
 		publisher = "client " + quoteName(m.Publisher)
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "topic\t%s\n", quoteName(m.Topic))
 	fmt.Fprintf(w, "published\t%s ago by %s, QoS %d\n", secondsText(m.AgeSeconds), publisher, m.QoS)
 	if m.ExpiresSeconds != nil {

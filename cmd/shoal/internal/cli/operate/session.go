@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -42,7 +41,7 @@ func droppedText(count uint64) string {
 }
 
 func writeSession(out io.Writer, s *report.SessionDetails) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "client\t%s\n", quoteName(s.Client))
 	fmt.Fprintf(w, "connection\t%s\n", connectionText(s))
 	fmt.Fprintf(w, "session\t%s, in %s\n", expiryText(&s.Session), s.Shard)

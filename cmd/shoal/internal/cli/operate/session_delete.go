@@ -10,11 +10,11 @@ import (
 	"math"
 	"net/url"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 // This file previews the deletion of sessions, and deletes what a preview has listed.
@@ -43,7 +43,7 @@ func (a *apiClient) listToDelete(ctx context.Context, out io.Writer, q url.Value
 	for _, s := range all.Items {
 		queued += s.Queued
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	writeSessions(w, all.Items)
 	fmt.Fprintf(w, "\n%d would be deleted, with %d queued messages\n", len(all.Items), queued)
 	if err = cmp.Or(w.Flush(), missingShardsError(all.Missing)); err == nil && len(all.Items) > 0 {

@@ -6,12 +6,12 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/report"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 )
 
 func clusterCommand(more ...*cobra.Command) *cobra.Command {
@@ -69,7 +69,7 @@ func writeStatus(out io.Writer, s *report.Status) error {
 	if !s.Ready {
 		ready = "not ready: " + s.Reason
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := cli.NewTableWriter(out)
 	fmt.Fprintf(w, "node %s (%s), %s\ncluster %s, version %d\n\n", s.Node, s.Build, ready, orDash(s.ClusterID), s.Version)
 	for _, delay := range s.Slow {
 		fmt.Fprintln(w, "SLOW: "+delay)

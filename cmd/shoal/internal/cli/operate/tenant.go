@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -210,7 +209,7 @@ func tenantShowCommand() *cobra.Command {
 			return err
 		}
 		return output.Write(cmd.OutOrStdout(), t, func(out io.Writer) error {
-			w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+			w := cli.NewTableWriter(out)
 			fmt.Fprintf(w, "tenant\t%s\nstate\t%s\nmountpoint\t%s\ndescription\t%s\ncreated\t%s\n",
 				quoteName(t.Name), tenantState(&t), quoteName(t.Mountpoint), orDash(quoteName(t.Description)), endText(t.Created))
 			if t.ManagedBy != "" {
