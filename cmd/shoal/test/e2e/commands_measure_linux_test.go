@@ -103,7 +103,7 @@ func printCosts(few, many *commandRun) {
 	}
 }
 
-// measure records the mean cost of some calls of a job. A call returns its process, if it has one.
+// measure records the median cost of some calls of a job. A call returns its process, if it has one.
 func (r *commandRun) measure(job, yardstick string, calls int, call func() *os.ProcessState) {
 	cost, done := jobCost{yardstick: yardstick}, make(chan struct{})
 	var sampler sync.WaitGroup
@@ -122,13 +122,20 @@ func (r *commandRun) measure(job, yardstick string, calls int, call func() *os.P
 	})
 	stop := sync.OnceFunc(func() { close(done); sampler.Wait() })
 	defer stop()
-	began, before := time.Now(), r.c.processorTime()
+	var took, cpu []time.Duration
 	for range calls {
-		if p := call(); p != nil {
-			cost.cpu += p.UserTime() + p.SystemTime()
+		before, began := r.c.processorTime(), time.Now()
+		p := call()
+		took = append(took, time.Since(began))
+		used := r.c.processorTime() - before
+		if p != nil {
+			used += p.UserTime() + p.SystemTime()
 		}
+		cpu = append(cpu, used)
 	}
-	cost.took, cost.cpu = time.Since(began)/time.Duration(calls), (cost.cpu+r.c.processorTime()-before)/time.Duration(calls)
+	slices.Sort(took)
+	slices.Sort(cpu)
+	cost.took, cost.cpu = took[calls/2], cpu[calls/2]
 	stop()
 	r.jobs, r.costs[job] = append(r.jobs, job), cost
 }
@@ -290,7 +297,7 @@ func (r *commandRun) askRoutes() {
 	}
 	for _, path := range paths {
 		route := strings.TrimPrefix(path, "/api/v1/")
-		r.measure("GET "+route, "", 5, func() *os.ProcessState {
+		r.measure("GET "+route, "", 9, func() *os.ProcessState {
 			if code, body, err := n.ask(path + "?" + queries[route]); err != nil || code != http.StatusOK {
 				r.t.Errorf("%s: %d %v %.200s", path, code, err, body)
 			}
