@@ -23,8 +23,9 @@ type results struct {
 	Machine  machine    `json:"machine"`
 	Products []measured `json:"products"` // in the order of the page
 	Runs     []run      `json:"runs"`
-	// Commands is the table of BenchmarkMeasureCommands.
-	Commands string `json:"commands,omitempty"`
+	// Commands is the table of BenchmarkMeasureCommands, and CommandsCPU the processor on which that ran.
+	Commands    string `json:"commands,omitempty"`
+	CommandsCPU string `json:"commands_cpu,omitempty"`
 }
 
 // continueWithin is how long after its start a benchmark may get more runs. A shared machine's speed differs from day to day.
@@ -170,8 +171,15 @@ func (r *results) readCommands(file string) error {
 	if err != nil {
 		return err
 	}
-	rows := slices.DeleteFunc(slices.Collect(strings.Lines(string(text))), func(line string) bool { return !strings.HasPrefix(line, "|") })
-	if r.Commands = strings.Join(rows, ""); len(rows) == 0 {
+	r.Commands = ""
+	for line := range strings.Lines(string(text)) {
+		if name, ok := strings.CutPrefix(line, "cpu: "); ok {
+			r.CommandsCPU = strings.TrimSpace(name)
+		} else if strings.HasPrefix(line, "|") {
+			r.Commands += line
+		}
+	}
+	if r.Commands == "" {
 		return fmt.Errorf("%s has no table: see there why the measurement has failed", file)
 	}
 	return nil
