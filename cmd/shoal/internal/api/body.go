@@ -1,16 +1,17 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
 	"reflect"
+	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/transform"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
@@ -69,20 +70,30 @@ func (r *request) decodeBodyWithin(into any, maxBytes int64, limits entryLimits)
 	if fitting := max(r.memoryLimit()/bodyMemoryDivisor, types.MaxImportBytes); fitting < maxBytes {
 		maxBytes, remedy = fitting, moreWithMemory
 	}
-	// The decoder would replace bytes that are not UTF-8, and so change topics and names.
-	d := json.NewDecoder(&entryCounter{from: transform.NewReader(http.MaxBytesReader(nil, r.Body, maxBytes), encoding.UTF8Validator), limits: limits})
-	d.DisallowUnknownFields()
-	switch err := d.Decode(into); { // it builds nothing before it has read the whole value
+	// It is read before it is decoded, so that only the transfer counts against the time limit for reading.
+	data, err := io.ReadAll(&entryCounter{from: http.MaxBytesReader(nil, r.Body, maxBytes), limits: limits})
+	if err == nil {
+		err = decodeJSON(data, into)
+	}
+	switch {
 	case errors.As(err, new(*Refusal)):
 		return err
 	case errors.As(err, new(*http.MaxBytesError)):
 		return tooLarge("body: more than %d bytes%s", maxBytes, remedy)
 	case err != nil:
 		return &Refusal{http.StatusBadRequest, fmt.Sprintf("body: %.500s", describeJSONError(err))}
-	case d.More(): // further objects would be ignored silently
-		return &Refusal{http.StatusBadRequest, "body: want one JSON object, and nothing after it"}
 	}
 	return nil
+}
+
+func decodeJSON(data []byte, into any) error {
+	switch {
+	case len(bytes.TrimSpace(data)) == 0:
+		return errors.New("is empty; want a JSON object")
+	case !utf8.Valid(data): // the decoder would replace such bytes, and so change topics and names
+		return errors.New("is not UTF-8, as JSON has to be")
+	}
+	return jsonv2.Unmarshal(data, into, json.DefaultOptionsV1(), jsonv2.RejectUnknownMembers(true))
 }
 
 // describeJSONError names the field and what it takes, where the decoder would name Go types.
@@ -91,12 +102,7 @@ func describeJSONError(err error) string {
 		return fmt.Sprintf("byte %d: %v", syntax.Offset, err)
 	}
 	wrong, is := errors.AsType[*json.UnmarshalTypeError](err)
-	switch {
-	case errors.Is(err, encoding.ErrInvalidUTF8):
-		return "is not UTF-8, as JSON has to be"
-	case errors.Is(err, io.EOF):
-		return "is empty; want a JSON object"
-	case !is:
+	if !is {
 		return err.Error()
 	}
 	text := fmt.Sprintf("want %s, not a JSON %s", describeJSONType(wrong.Type), wrong.Value)

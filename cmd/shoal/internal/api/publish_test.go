@@ -33,7 +33,7 @@ func TestPublish(t *testing.T) {
 		`{"topic": 1}`:                                       "body: topic: want a string, not a JSON number",
 		`{"topic": "a", "payload": "x", "payload_base64": "AP8="}`:               "exclude each other",
 		`{"topic": "a", "payload_base64": "?"}`:                                  "body: payload_base64: illegal base64 data",
-		`{"topic": "a"} {"topic": "b"}`:                                          "body: want one JSON object, and nothing after it",
+		`{"topic": "a"} {"topic": "b"}`:                                          "body: byte 16: invalid character '{' after top-level value",
 		`{"topic": "a", "pay": "x"}`:                                             `body: json: unknown field \"pay\"`,
 		`{"topic": "a", "payload": "` + strings.Repeat("x", maxBodyBytes) + `"}`: "body: more than 2097152 bytes",
 	} {
