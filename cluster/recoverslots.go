@@ -290,7 +290,7 @@ func (d stoppedDisk) replay(group uint32, restore func(raftgroup.Scan) error, ap
 		l := &raft.Log{}
 		if err = log.GetLog(index, l); err == nil && l.Type == raft.LogCommand {
 			var e *shoalpb.Entry
-			if e, err = raftgroup.DecodeEntry(new(shoalpb.Decoder), l.Data); err == nil {
+			if e, err = new(shoalpb.Decoder).Entry(l.Data); err == nil {
 				err = apply(index, e)
 			}
 		}

@@ -33,6 +33,7 @@ type BackupBlock struct {
 	End           *BackupEnd             `protobuf:"bytes,5,opt,name=end,proto3" json:"end,omitempty"`
 	Users         *BackupUsers           `protobuf:"bytes,6,opt,name=users,proto3" json:"users,omitempty"`
 	Tail          *BackupTail            `protobuf:"bytes,7,opt,name=tail,proto3" json:"tail,omitempty"`
+	File          *LoadFile              `protobuf:"bytes,8,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -112,6 +113,13 @@ func (x *BackupBlock) GetUsers() *BackupUsers {
 func (x *BackupBlock) GetTail() *BackupTail {
 	if x != nil {
 		return x.Tail
+	}
+	return nil
+}
+
+func (x *BackupBlock) GetFile() *LoadFile {
+	if x != nil {
+		return x.File
 	}
 	return nil
 }
@@ -602,7 +610,7 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xbd\x02\n" +
+	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xe5\x02\n" +
 	"\vBackupBlock\x12(\n" +
 	"\x04head\x18\x01 \x01(\v2\x14.shoal.v1.BackupHeadR\x04head\x12+\n" +
 	"\x05shard\x18\x02 \x01(\v2\x15.shoal.v1.BackupShardR\x05shard\x12\"\n" +
@@ -610,7 +618,8 @@ const file_backup_proto_rawDesc = "" +
 	"\tshard_end\x18\x04 \x01(\v2\x18.shoal.v1.BackupShardEndR\bshardEnd\x12%\n" +
 	"\x03end\x18\x05 \x01(\v2\x13.shoal.v1.BackupEndR\x03end\x12+\n" +
 	"\x05users\x18\x06 \x01(\v2\x15.shoal.v1.BackupUsersR\x05users\x12(\n" +
-	"\x04tail\x18\a \x01(\v2\x14.shoal.v1.BackupTailR\x04tail\":\n" +
+	"\x04tail\x18\a \x01(\v2\x14.shoal.v1.BackupTailR\x04tail\x12&\n" +
+	"\x04file\x18\b \x01(\v2\x12.shoal.v1.LoadFileR\x04file\":\n" +
 	"\n" +
 	"BackupTail\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x18\n" +
@@ -676,7 +685,8 @@ var file_backup_proto_goTypes = []any{
 	(*BackupCounts)(nil),   // 6: shoal.v1.BackupCounts
 	(*Load)(nil),           // 7: shoal.v1.Load
 	(*BackupUsers)(nil),    // 8: shoal.v1.BackupUsers
-	(*LoadSent)(nil),       // 9: shoal.v1.LoadSent
+	(*LoadFile)(nil),       // 9: shoal.v1.LoadFile
+	(*LoadSent)(nil),       // 10: shoal.v1.LoadSent
 }
 var file_backup_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.BackupBlock.head:type_name -> shoal.v1.BackupHead
@@ -686,14 +696,15 @@ var file_backup_proto_depIdxs = []int32{
 	5,  // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
 	8,  // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
 	1,  // 6: shoal.v1.BackupBlock.tail:type_name -> shoal.v1.BackupTail
-	6,  // 7: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
-	9,  // 8: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
-	6,  // 9: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
-	10, // [10:10] is the sub-list for method output_type
-	10, // [10:10] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	9,  // 7: shoal.v1.BackupBlock.file:type_name -> shoal.v1.LoadFile
+	6,  // 8: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
+	10, // 9: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
+	6,  // 10: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
+	11, // [11:11] is the sub-list for method output_type
+	11, // [11:11] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }

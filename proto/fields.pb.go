@@ -2493,20 +2493,50 @@ func (m *Load) findUnknown() string {
 			return name
 		}
 	}
-	if m.PackedTail != nil {
-		if name := m.PackedTail.findUnknown(); name != "" {
+	if m.File != nil {
+		if name := m.File.findUnknown(); name != "" {
 			return name
 		}
 	}
 	return ""
 }
 
-func (m *PackedTail) findUnknown() string {
+func (m *LoadFile) findUnknown() string {
 	if m == nil {
 		return ""
 	}
 	if len(m.unknownFields) > 0 {
-		return "PackedTail"
+		return "LoadFile"
+	}
+	if m.Summary != nil {
+		if name := m.Summary.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *FileSummary) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "FileSummary"
+	}
+	for _, x := range m.Marks {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *FileMark) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "FileMark"
 	}
 	return ""
 }
@@ -3043,6 +3073,11 @@ func (m *BackupBlock) findUnknown() string {
 			return name
 		}
 	}
+	if m.File != nil {
+		if name := m.File.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 
@@ -3068,6 +3103,9 @@ func (m *BackupBlock) PresentFields() (bits uint64) {
 	}
 	if m.Tail != nil {
 		bits |= 1 << 6
+	}
+	if m.File != nil {
+		bits |= 1 << 7
 	}
 	return bits
 }

@@ -272,7 +272,11 @@ func (m *AnnounceRun) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 
 func (m *Load) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
-func (m *PackedTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+func (m *LoadFile) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *FileSummary) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *FileMark) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *LoadMessage) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
@@ -323,6 +327,8 @@ func (m *SubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.Unmarshal
 func (m *UnsubscribeAnswer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *LoadTail) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *LoadRecord) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *DiskBudget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

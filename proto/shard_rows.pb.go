@@ -2671,8 +2671,9 @@ type PartRow struct {
 	Sum       uint32                 `protobuf:"fixed32,11,opt,name=sum,proto3" json:"sum,omitempty"`
 	// records are those of a block.
 	Records []byte `protobuf:"bytes,12,opt,name=records,proto3" json:"records,omitempty"`
-	// erased is of format 19.
+	// These are of format 19.
 	Erased        uint64 `protobuf:"varint,13,opt,name=erased,proto3" json:"erased,omitempty"`
+	FileClockMs   uint64 `protobuf:"varint,14,opt,name=file_clock_ms,json=fileClockMs,proto3" json:"file_clock_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2794,6 +2795,13 @@ func (x *PartRow) GetRecords() []byte {
 func (x *PartRow) GetErased() uint64 {
 	if x != nil {
 		return x.Erased
+	}
+	return 0
+}
+
+func (x *PartRow) GetFileClockMs() uint64 {
+	if x != nil {
+		return x.FileClockMs
 	}
 	return 0
 }
@@ -3049,7 +3057,7 @@ const file_shard_rows_proto_rawDesc = "" +
 	"taken_size\x18\x04 \x01(\x04R\ttakenSize\x12\x19\n" +
 	"\bby_topic\x18\x05 \x01(\bR\abyTopic\x12!\n" +
 	"\ftaken_erased\x18\x06 \x01(\x04R\vtakenErased\x12\x1a\n" +
-	"\brewrites\x18\a \x01(\x04R\brewrites\"\xc4\x02\n" +
+	"\brewrites\x18\a \x01(\x04R\brewrites\"\xe8\x02\n" +
 	"\aPartRow\x12\x14\n" +
 	"\x05spool\x18\x01 \x01(\x04R\x05spool\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x04R\x04from\x12\x0e\n" +
@@ -3064,7 +3072,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	" \x01(\x04R\auntilMs\x12\x10\n" +
 	"\x03sum\x18\v \x01(\aR\x03sum\x12\x18\n" +
 	"\arecords\x18\f \x01(\fR\arecords\x12\x16\n" +
-	"\x06erased\x18\r \x01(\x04R\x06erasedB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
+	"\x06erased\x18\r \x01(\x04R\x06erased\x12\"\n" +
+	"\rfile_clock_ms\x18\x0e \x01(\x04R\vfileClockMsB(Z&github.com/shoalmq/shoal/proto;shoalpbb\x06proto3"
 
 var (
 	file_shard_rows_proto_rawDescOnce sync.Once

@@ -2359,6 +2359,11 @@ func (m *PartRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.FileClockMs != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.FileClockMs))
+		i--
+		dAtA[i] = 0x70
+	}
 	if m.Erased != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Erased))
 		i--
@@ -3431,6 +3436,9 @@ func (m *PartRow) SizeVT() (n int) {
 	}
 	if m.Erased != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.Erased))
+	}
+	if m.FileClockMs != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.FileClockMs))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -9907,6 +9915,25 @@ func (m *PartRow) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				b := dAtA[iNdEx]
 				iNdEx++
 				m.Erased |= uint64(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+		case 14:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field FileClockMs", wireType)
+			}
+			m.FileClockMs = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.FileClockMs |= uint64(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}

@@ -5107,8 +5107,8 @@ type Load struct {
 	Tails []*LoadTail `protobuf:"bytes,11,rep,name=tails,proto3" json:"tails,omitempty"`
 	// histories, of format 14, come before their records, which are in tails.
 	Histories []*LoadHistory `protobuf:"bytes,12,rep,name=histories,proto3" json:"histories,omitempty"`
-	// packed_tail, of format 19, stands for one more of tails. No state machine sees it, because raftgroup.DecodeEntry unpacks it.
-	PackedTail    *PackedTail `protobuf:"bytes,13,opt,name=packed_tail,json=packedTail,proto3" json:"packed_tail,omitempty"`
+	// file, of format 19, continues a tail or a history, as one of tails does.
+	File          *LoadFile `protobuf:"bytes,13,opt,name=file,proto3" json:"file,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5227,38 +5227,44 @@ func (x *Load) GetHistories() []*LoadHistory {
 	return nil
 }
 
-func (x *Load) GetPackedTail() *PackedTail {
+func (x *Load) GetFile() *LoadFile {
 	if x != nil {
-		return x.PackedTail
+		return x.File
 	}
 	return nil
 }
 
-// PackedTail is a LoadTail as a backup has it, so that it reaches the replicas without being decoded and encoded on the way.
-type PackedTail struct {
+// LoadFile is a sealed part of a tail or a history, in the file that its former shard wrote.
+type LoadFile struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// data is that of a BackupTail.
-	Data []byte `protobuf:"bytes,1,opt,name=data,proto3" json:"data,omitempty"`
-	// passed_ms is the time since the backup, which counts against Message Expiry Intervals.
-	PassedMs      uint64 `protobuf:"varint,2,opt,name=passed_ms,json=passedMs,proto3" json:"passed_ms,omitempty"`
+	// These three are as in LoadTail.
+	Client   string `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	First    uint64 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Offset   uint64 `protobuf:"varint,3,opt,name=offset,proto3" json:"offset,omitempty"`
+	Records  uint64 `protobuf:"varint,4,opt,name=records,proto3" json:"records,omitempty"`
+	Contents []byte `protobuf:"bytes,5,opt,name=contents,proto3" json:"contents,omitempty"`
+	// clock_ms is the time on the clock of the records: in a backup that of its copy, and in the log summary.at_ms.
+	ClockMs uint64 `protobuf:"varint,6,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"`
+	// summary is set by the shard's leader.
+	Summary       *FileSummary `protobuf:"bytes,7,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PackedTail) Reset() {
-	*x = PackedTail{}
+func (x *LoadFile) Reset() {
+	*x = LoadFile{}
 	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PackedTail) String() string {
+func (x *LoadFile) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PackedTail) ProtoMessage() {}
+func (*LoadFile) ProtoMessage() {}
 
-func (x *PackedTail) ProtoReflect() protoreflect.Message {
+func (x *LoadFile) ProtoReflect() protoreflect.Message {
 	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -5270,21 +5276,227 @@ func (x *PackedTail) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PackedTail.ProtoReflect.Descriptor instead.
-func (*PackedTail) Descriptor() ([]byte, []int) {
+// Deprecated: Use LoadFile.ProtoReflect.Descriptor instead.
+func (*LoadFile) Descriptor() ([]byte, []int) {
 	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
-func (x *PackedTail) GetData() []byte {
+func (x *LoadFile) GetClient() string {
 	if x != nil {
-		return x.Data
+		return x.Client
+	}
+	return ""
+}
+
+func (x *LoadFile) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *LoadFile) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *LoadFile) GetRecords() uint64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *LoadFile) GetContents() []byte {
+	if x != nil {
+		return x.Contents
 	}
 	return nil
 }
 
-func (x *PackedTail) GetPassedMs() uint64 {
+func (x *LoadFile) GetClockMs() uint64 {
 	if x != nil {
-		return x.PassedMs
+		return x.ClockMs
+	}
+	return 0
+}
+
+func (x *LoadFile) GetSummary() *FileSummary {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+// FileSummary describes the records of a LoadFile as the shard will read them. The fields are those of spool.Part.
+type FileSummary struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Records   uint64                 `protobuf:"varint,1,opt,name=records,proto3" json:"records,omitempty"`
+	Bytes     uint64                 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	Size      uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"`
+	AtMs      uint64                 `protobuf:"varint,4,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
+	MinWallUs uint64                 `protobuf:"varint,5,opt,name=min_wall_us,json=minWallUs,proto3" json:"min_wall_us,omitempty"`
+	MaxWallUs uint64                 `protobuf:"varint,6,opt,name=max_wall_us,json=maxWallUs,proto3" json:"max_wall_us,omitempty"`
+	UntilMs   uint64                 `protobuf:"varint,7,opt,name=until_ms,json=untilMs,proto3" json:"until_ms,omitempty"`
+	Sum       uint32                 `protobuf:"fixed32,8,opt,name=sum,proto3" json:"sum,omitempty"`
+	// marks are ascending.
+	Marks         []*FileMark `protobuf:"bytes,9,rep,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileSummary) Reset() {
+	*x = FileSummary{}
+	mi := &file_stream_proto_msgTypes[49]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileSummary) ProtoMessage() {}
+
+func (x *FileSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[49]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileSummary.ProtoReflect.Descriptor instead.
+func (*FileSummary) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{49}
+}
+
+func (x *FileSummary) GetRecords() uint64 {
+	if x != nil {
+		return x.Records
+	}
+	return 0
+}
+
+func (x *FileSummary) GetBytes() uint64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *FileSummary) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *FileSummary) GetAtMs() uint64 {
+	if x != nil {
+		return x.AtMs
+	}
+	return 0
+}
+
+func (x *FileSummary) GetMinWallUs() uint64 {
+	if x != nil {
+		return x.MinWallUs
+	}
+	return 0
+}
+
+func (x *FileSummary) GetMaxWallUs() uint64 {
+	if x != nil {
+		return x.MaxWallUs
+	}
+	return 0
+}
+
+func (x *FileSummary) GetUntilMs() uint64 {
+	if x != nil {
+		return x.UntilMs
+	}
+	return 0
+}
+
+func (x *FileSummary) GetSum() uint32 {
+	if x != nil {
+		return x.Sum
+	}
+	return 0
+}
+
+func (x *FileSummary) GetMarks() []*FileMark {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+// FileMark says where the records of one sort end in a file: see TailMarks.
+type FileMark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	IsQos0        bool                   `protobuf:"varint,1,opt,name=is_qos0,json=isQos0,proto3" json:"is_qos0,omitempty"`
+	Share         string                 `protobuf:"bytes,2,opt,name=share,proto3" json:"share,omitempty"`
+	End           uint64                 `protobuf:"varint,3,opt,name=end,proto3" json:"end,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileMark) Reset() {
+	*x = FileMark{}
+	mi := &file_stream_proto_msgTypes[50]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileMark) ProtoMessage() {}
+
+func (x *FileMark) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[50]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileMark.ProtoReflect.Descriptor instead.
+func (*FileMark) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{50}
+}
+
+func (x *FileMark) GetIsQos0() bool {
+	if x != nil {
+		return x.IsQos0
+	}
+	return false
+}
+
+func (x *FileMark) GetShare() string {
+	if x != nil {
+		return x.Share
+	}
+	return ""
+}
+
+func (x *FileMark) GetEnd() uint64 {
+	if x != nil {
+		return x.End
 	}
 	return 0
 }
@@ -5300,7 +5512,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5312,7 +5524,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5325,7 +5537,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -5354,7 +5566,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5366,7 +5578,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5379,7 +5591,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -5432,7 +5644,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5444,7 +5656,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5457,7 +5669,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5573,7 +5785,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5585,7 +5797,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5598,7 +5810,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -5640,7 +5852,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5652,7 +5864,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5665,7 +5877,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5694,7 +5906,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5706,7 +5918,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5719,7 +5931,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5755,7 +5967,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5767,7 +5979,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5780,7 +5992,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -5813,7 +6025,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5825,7 +6037,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5838,7 +6050,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -5897,7 +6109,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5909,7 +6121,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5922,7 +6134,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -6008,7 +6220,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6020,7 +6232,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6033,7 +6245,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -6071,7 +6283,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6083,7 +6295,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6096,7 +6308,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -6151,7 +6363,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6163,7 +6375,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6176,7 +6388,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -6257,7 +6469,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6269,7 +6481,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6282,7 +6494,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *Relieve) GetClient() string {
@@ -6339,7 +6551,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6351,7 +6563,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6364,7 +6576,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Behind) GetShare() string {
@@ -6402,7 +6614,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6414,7 +6626,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6427,7 +6639,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -6483,7 +6695,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6495,7 +6707,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6508,7 +6720,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6542,7 +6754,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6554,7 +6766,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6567,7 +6779,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6614,7 +6826,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6626,7 +6838,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6639,7 +6851,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6691,7 +6903,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6703,7 +6915,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6716,7 +6928,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6774,7 +6986,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6786,7 +6998,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6799,7 +7011,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -6865,7 +7077,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6877,7 +7089,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6890,7 +7102,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -6983,7 +7195,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6995,7 +7207,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7008,7 +7220,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Owner) GetNode() string {
@@ -7045,7 +7257,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7057,7 +7269,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7070,7 +7282,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -7098,7 +7310,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7110,7 +7322,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7123,7 +7335,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -7148,7 +7360,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7160,7 +7372,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7173,7 +7385,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -7224,7 +7436,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7448,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7461,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{74}
+	return file_stream_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -7314,7 +7526,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7326,7 +7538,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7339,7 +7551,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{75}
+	return file_stream_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -7372,7 +7584,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7384,7 +7596,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7397,7 +7609,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{76}
+	return file_stream_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -7439,7 +7651,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7451,7 +7663,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7464,7 +7676,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{77}
+	return file_stream_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Cut) GetClient() string {
@@ -7497,7 +7709,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7509,7 +7721,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7522,7 +7734,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{78}
+	return file_stream_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7565,7 +7777,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7577,7 +7789,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7590,7 +7802,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{79}
+	return file_stream_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -8079,7 +8291,7 @@ const file_stream_proto_rawDesc = "" +
 	"\vAnnounceRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
-	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\x88\x04\n" +
+	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\xf9\x03\n" +
 	"\x04Load\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\rR\x06source\x121\n" +
@@ -8093,13 +8305,30 @@ const file_stream_proto_rawDesc = "" +
 	"\x03end\x18\n" +
 	" \x01(\bR\x03end\x12(\n" +
 	"\x05tails\x18\v \x03(\v2\x12.shoal.v1.LoadTailR\x05tails\x123\n" +
-	"\thistories\x18\f \x03(\v2\x15.shoal.v1.LoadHistoryR\thistories\x125\n" +
-	"\vpacked_tail\x18\r \x01(\v2\x14.shoal.v1.PackedTailR\n" +
-	"packedTail\"=\n" +
-	"\n" +
-	"PackedTail\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\x12\x1b\n" +
-	"\tpassed_ms\x18\x02 \x01(\x04R\bpassedMs\"R\n" +
+	"\thistories\x18\f \x03(\v2\x15.shoal.v1.LoadHistoryR\thistories\x12&\n" +
+	"\x04file\x18\r \x01(\v2\x12.shoal.v1.LoadFileR\x04file\"\xd2\x01\n" +
+	"\bLoadFile\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
+	"\x06offset\x18\x03 \x01(\x04R\x06offset\x12\x18\n" +
+	"\arecords\x18\x04 \x01(\x04R\arecords\x12\x1a\n" +
+	"\bcontents\x18\x05 \x01(\fR\bcontents\x12\x19\n" +
+	"\bclock_ms\x18\x06 \x01(\x04R\aclockMs\x12/\n" +
+	"\asummary\x18\a \x01(\v2\x15.shoal.v1.FileSummaryR\asummary\"\xfd\x01\n" +
+	"\vFileSummary\x12\x18\n" +
+	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x13\n" +
+	"\x05at_ms\x18\x04 \x01(\x04R\x04atMs\x12\x1e\n" +
+	"\vmin_wall_us\x18\x05 \x01(\x04R\tminWallUs\x12\x1e\n" +
+	"\vmax_wall_us\x18\x06 \x01(\x04R\tmaxWallUs\x12\x19\n" +
+	"\buntil_ms\x18\a \x01(\x04R\auntilMs\x12\x10\n" +
+	"\x03sum\x18\b \x01(\aR\x03sum\x12(\n" +
+	"\x05marks\x18\t \x03(\v2\x12.shoal.v1.FileMarkR\x05marks\"K\n" +
+	"\bFileMark\x12\x17\n" +
+	"\ais_qos0\x18\x01 \x01(\bR\x06isQos0\x12\x14\n" +
+	"\x05share\x18\x02 \x01(\tR\x05share\x12\x10\n" +
+	"\x03end\x18\x03 \x01(\x04R\x03end\"R\n" +
 	"\vLoadMessage\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\x04R\x06number\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"Q\n" +
@@ -8320,7 +8549,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -8374,114 +8603,116 @@ var file_stream_proto_goTypes = []any{
 	(*Announce)(nil),             // 49: shoal.v1.Announce
 	(*AnnounceRun)(nil),          // 50: shoal.v1.AnnounceRun
 	(*Load)(nil),                 // 51: shoal.v1.Load
-	(*PackedTail)(nil),           // 52: shoal.v1.PackedTail
-	(*LoadMessage)(nil),          // 53: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 54: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 55: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 56: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 57: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 58: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 59: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 60: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 61: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 62: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 63: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 64: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 65: shoal.v1.Relieve
-	(*Behind)(nil),               // 66: shoal.v1.Behind
-	(*Fence)(nil),                // 67: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 68: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 69: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 70: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 71: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 72: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 73: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 74: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 75: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 76: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 77: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 78: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 79: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 80: shoal.v1.Refill
-	(*Cut)(nil),                  // 81: shoal.v1.Cut
-	(*GiveUp)(nil),               // 82: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 83: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 84: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 85: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 86: shoal.v1.Room
-	(*RulesStamp)(nil),           // 87: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 88: shoal.v1.HistoryPins
-	(*Erase)(nil),                // 89: shoal.v1.Erase
-	(*Birth)(nil),                // 90: shoal.v1.Birth
-	(*NodeUp)(nil),               // 91: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 92: shoal.v1.NodeDown
-	(*Place)(nil),                // 93: shoal.v1.Place
-	(*SetNode)(nil),              // 94: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 95: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 96: shoal.v1.SetBan
-	(*AddShards)(nil),            // 97: shoal.v1.AddShards
-	(*Transfer)(nil),             // 98: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 99: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 100: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 101: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 102: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 103: shoal.v1.HistoryCommand
-	(*HistoryReplayCommand)(nil), // 104: shoal.v1.HistoryReplayCommand
-	(*Message)(nil),              // 105: shoal.v1.Message
-	(*Will)(nil),                 // 106: shoal.v1.Will
-	(*Receiver)(nil),             // 107: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 108: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 109: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 110: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 111: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 112: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 113: shoal.v1.LoadHistory
-	(*HistoryReplay)(nil),        // 114: shoal.v1.HistoryReplay
-	(*Login)(nil),                // 115: shoal.v1.Login
+	(*LoadFile)(nil),             // 52: shoal.v1.LoadFile
+	(*FileSummary)(nil),          // 53: shoal.v1.FileSummary
+	(*FileMark)(nil),             // 54: shoal.v1.FileMark
+	(*LoadMessage)(nil),          // 55: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 56: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 57: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 58: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 59: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 60: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 61: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 62: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 63: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 64: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 65: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 66: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 67: shoal.v1.Relieve
+	(*Behind)(nil),               // 68: shoal.v1.Behind
+	(*Fence)(nil),                // 69: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 70: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 71: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 72: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 73: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 74: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 75: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 76: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 77: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 78: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 79: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 80: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 81: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 82: shoal.v1.Refill
+	(*Cut)(nil),                  // 83: shoal.v1.Cut
+	(*GiveUp)(nil),               // 84: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 85: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 86: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 87: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 88: shoal.v1.Room
+	(*RulesStamp)(nil),           // 89: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 90: shoal.v1.HistoryPins
+	(*Erase)(nil),                // 91: shoal.v1.Erase
+	(*Birth)(nil),                // 92: shoal.v1.Birth
+	(*NodeUp)(nil),               // 93: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 94: shoal.v1.NodeDown
+	(*Place)(nil),                // 95: shoal.v1.Place
+	(*SetNode)(nil),              // 96: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 97: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 98: shoal.v1.SetBan
+	(*AddShards)(nil),            // 99: shoal.v1.AddShards
+	(*Transfer)(nil),             // 100: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 101: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 102: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 103: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 104: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 105: shoal.v1.HistoryCommand
+	(*HistoryReplayCommand)(nil), // 106: shoal.v1.HistoryReplayCommand
+	(*Message)(nil),              // 107: shoal.v1.Message
+	(*Will)(nil),                 // 108: shoal.v1.Will
+	(*Receiver)(nil),             // 109: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 110: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 111: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 112: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 113: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 114: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 115: shoal.v1.LoadHistory
+	(*HistoryReplay)(nil),        // 116: shoal.v1.HistoryReplay
+	(*Login)(nil),                // 117: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	67,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	70,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	69,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	72,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
 	42,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
 	44,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	64,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	65,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	66,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	67,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
 	45,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
 	46,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
 	49,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
 	51,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	61,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	66,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	63,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	68,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
 	47,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	79,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	80,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	81,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	83,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	84,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	85,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	86,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	82,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	81,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	82,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	83,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	85,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	86,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	87,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	88,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	84,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
 	20,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	87,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	88,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	89,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	90,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
 	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
-	89,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
-	90,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	91,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	92,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	93,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	94,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	95,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	96,  // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	97,  // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	98,  // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	99,  // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	100, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	101, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	102, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	91,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
+	92,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	93,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	94,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	95,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	96,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	97,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	98,  // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	99,  // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	100, // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	101, // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	102, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	103, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	104, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 42: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 43: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 44: shoal.v1.Command.open:type_name -> shoal.v1.Open
@@ -8497,105 +8728,107 @@ var file_stream_proto_depIdxs = []int32{
 	11,  // 54: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	22,  // 55: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
 	38,  // 56: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	103, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	105, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
 	21,  // 58: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 59: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 60: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	104, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
-	105, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	106, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
+	107, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 63: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	32,  // 64: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 65: shoal.v1.Pick.home:type_name -> shoal.v1.Home
 	0,   // 66: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	105, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	106, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	107, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	108, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	23,  // 69: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	87,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	89,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0,   // 71: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	16,  // 72: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	107, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	108, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	109, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	110, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
 	19,  // 75: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
 	18,  // 76: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
 	23,  // 77: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
 	0,   // 78: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	24,  // 79: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
 	0,   // 80: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	109, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	105, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	105, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	111, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	107, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	107, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
 	32,  // 84: shoal.v1.Received.targets:type_name -> shoal.v1.Target
 	31,  // 85: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
 	32,  // 86: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	9,   // 87: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
 	37,  // 88: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	110, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	112, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
 	3,   // 90: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
 	23,  // 91: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
 	39,  // 92: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
 	37,  // 93: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	111, // 94: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	112, // 95: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	105, // 96: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	105, // 97: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	113, // 94: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	114, // 95: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	107, // 96: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	107, // 97: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
 	43,  // 98: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	105, // 99: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	105, // 100: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	107, // 99: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	107, // 100: shoal.v1.Live.message:type_name -> shoal.v1.Message
 	50,  // 101: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
 	32,  // 102: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
 	31,  // 103: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	53,  // 104: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	54,  // 105: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	55,  // 106: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	58,  // 107: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	59,  // 108: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	60,  // 109: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	77,  // 110: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	113, // 111: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	52,  // 112: shoal.v1.Load.packed_tail:type_name -> shoal.v1.PackedTail
-	105, // 113: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	106, // 114: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	109, // 115: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	23,  // 116: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	56,  // 117: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36,  // 118: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	28,  // 119: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	114, // 120: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
-	57,  // 121: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	105, // 122: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	106, // 123: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	105, // 124: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 125: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	57,  // 126: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	53,  // 127: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	54,  // 128: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	63,  // 129: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	62,  // 130: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	48,  // 131: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	115, // 132: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 133: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 134: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	105, // 135: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	69,  // 136: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	68,  // 137: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 138: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 139: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	72,  // 140: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 141: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	72,  // 142: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 143: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 144: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	73,  // 145: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	75,  // 146: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	76,  // 147: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	74,  // 148: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	78,  // 149: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	105, // 150: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	151, // [151:151] is the sub-list for method output_type
-	151, // [151:151] is the sub-list for method input_type
-	151, // [151:151] is the sub-list for extension type_name
-	151, // [151:151] is the sub-list for extension extendee
-	0,   // [0:151] is the sub-list for field type_name
+	55,  // 104: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	56,  // 105: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	57,  // 106: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	60,  // 107: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	61,  // 108: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	62,  // 109: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	79,  // 110: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	115, // 111: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	52,  // 112: shoal.v1.Load.file:type_name -> shoal.v1.LoadFile
+	53,  // 113: shoal.v1.LoadFile.summary:type_name -> shoal.v1.FileSummary
+	54,  // 114: shoal.v1.FileSummary.marks:type_name -> shoal.v1.FileMark
+	107, // 115: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	108, // 116: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	111, // 117: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 118: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	58,  // 119: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 120: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 121: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	116, // 122: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
+	59,  // 123: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	107, // 124: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	108, // 125: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	107, // 126: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 127: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	59,  // 128: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	55,  // 129: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	56,  // 130: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	65,  // 131: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	64,  // 132: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	48,  // 133: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	117, // 134: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 135: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 136: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	107, // 137: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	71,  // 138: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	70,  // 139: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 140: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 141: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	74,  // 142: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 143: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	74,  // 144: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 145: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 146: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	75,  // 147: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	77,  // 148: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	78,  // 149: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	76,  // 150: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	80,  // 151: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	107, // 152: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	153, // [153:153] is the sub-list for method output_type
+	153, // [153:153] is the sub-list for method input_type
+	153, // [153:153] is the sub-list for extension type_name
+	153, // [153:153] is the sub-list for extension extendee
+	0,   // [0:153] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -8619,7 +8852,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   80,
+			NumMessages:   82,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

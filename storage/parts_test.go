@@ -9,11 +9,14 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/shoalmq/shoal/storage/internal/partfile"
 )
 
 // In these tests, part n has the offsets from 10n of testSpool, in two blocks.
@@ -260,4 +263,34 @@ func TestPartsGoWithTheirState(t *testing.T) {
 		}
 	}
 	wantFiles(t, openTestState(t, s.dir, 1))
+}
+
+// TestPartMovesToAnotherState: its blocks get other offsets there, and no damage of the file passes.
+func TestPartMovesToAnotherState(t *testing.T) {
+	contents, err := stateWithParts(t, 1, 3).ReadPart(testSpool, 37)
+	must(t, err)
+	to := stateWithParts(t, 1)
+	want := []Block{{2, 7, blockData(30)}, {7, 12, blockData(35)}}
+	if got, err := to.DecodePart(contents, 2, 0, math.MaxUint64); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("decoded: %v, %v", got, err)
+	}
+	must(t, to.Checkpoint(markerAt(2), func(r Rows) error { return r.(SpoolRows).PutPart(testSpool+1, 2, 12, contents) }))
+	to = restartState(t, to)
+	if got, err := to.ReadBlocks(testSpool+1, 2, 12); err != nil || !reflect.DeepEqual(got, want) || to.PartUsage().DataBytes != 800 {
+		t.Errorf("stored: %v, %v, %+v", got, err, to.PartUsage())
+	}
+	for i := range contents {
+		damaged := bytes.Clone(contents)
+		damaged[i] ^= 1
+		for _, bad := range [][]byte{damaged, contents[:i]} {
+			if _, err := to.DecodePart(bad, 0, 0, 1); err == nil {
+				t.Fatalf("damage at byte %d passes", i)
+			}
+		}
+	}
+	_, large, err := to.dir.codec().Encode(1, []partfile.Block{{To: 1, Data: make([]byte, MaxDecodedBytes+1)}})
+	must(t, err)
+	if _, err := to.DecodePart(large, 0, 0, 1); err == nil {
+		t.Errorf("a file of %d bytes may take any memory", len(large))
+	}
 }

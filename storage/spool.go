@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -33,6 +34,8 @@ type SpoolRows interface {
 	PutBlock(spool, from, to uint64, data []byte) error
 	// SealPart writes the spool's new blocks to a file. They must cover exactly this range.
 	SealPart(spool, from, to uint64) error
+	// PutPart writes a file that ReadPart has returned, for any spool and offsets, as the part with this range.
+	PutPart(spool, from, to uint64, contents []byte) error
 	// DropBlocks deletes the parts that lie wholly inside the range.
 	DropBlocks(spool, from, to uint64) error
 }
@@ -74,32 +77,43 @@ func (t *stateTx) PutBlock(spool, from, to uint64, data []byte) error {
 }
 
 func (t *stateTx) SealPart(spool, from, to uint64) error {
-	if err := t.sealPart(spool, from, to); err != nil && t.err == nil {
-		t.err = fmt.Errorf("seal part %d to %d of spool %d: %w", from, to, spool, err)
+	blocks := t.spools.unsealed[spool]
+	delete(t.spools.unsealed, spool)
+	var dataBytes uint64
+	for _, b := range blocks {
+		dataBytes += uint64(len(b.Data))
+	}
+	id, contents, err := t.s.dir.codec().Encode(spool, blocks)
+	return t.addPart(Part{Spool: spool, From: from, To: to, DataBytes: dataBytes}, id, contents, err)
+}
+
+func (t *stateTx) PutPart(spool, from, to uint64, contents []byte) error {
+	id, moved, dataBytes, err := partfile.Move(contents, spool, from)
+	return t.addPart(Part{Spool: spool, From: from, To: to, DataBytes: dataBytes}, id, moved, err)
+}
+
+// addPart writes the file of p, unless making it has failed with err.
+func (t *stateTx) addPart(p Part, id partfile.ID, contents []byte, err error) error {
+	if err == nil {
+		err = t.writePart(p, id, contents)
+	}
+	if err != nil && t.err == nil {
+		t.err = fmt.Errorf("seal part %d to %d of spool %d: %w", p.From, p.To, p.Spool, err)
 	}
 	return t.err
 }
 
-func (t *stateTx) sealPart(spool, from, to uint64) error {
-	blocks := t.spools.unsealed[spool]
-	delete(t.spools.unsealed, spool)
-	id, contents, err := t.s.dir.codec().Encode(spool, blocks)
-	if err != nil {
-		return err
-	}
-	if id.From != from || id.To != to {
+func (t *stateTx) writePart(p Part, id partfile.ID, contents []byte) error {
+	if id.From != p.From || id.To != p.To {
 		return fmt.Errorf("its blocks cover %d to %d", id.From, id.To)
 	}
-	p := Part{Spool: spool, From: from, To: to, Sum: id.Sum, DiskBytes: uint64(len(contents))}
-	for _, b := range blocks {
-		p.DataBytes += uint64(len(b.Data))
-	}
+	p.Sum, p.DiskBytes = id.Sum, uint64(len(contents))
 	t.s.parts.hold(p)
 	t.spools.sealed = append(t.spools.sealed, p)
 	if err := t.s.parts.write(p, contents); err != nil {
 		return err
 	}
-	return t.Put(bucketParts, encodeTriple(spool, from, to), encodeTriple(p.Sum, p.DataBytes, p.DiskBytes))
+	return t.Put(bucketParts, encodeTriple(p.Spool, p.From, p.To), encodeTriple(p.Sum, p.DataBytes, p.DiskBytes))
 }
 
 func (t *stateTx) DropBlocks(spool, from, to uint64) error {
@@ -170,6 +184,37 @@ func (s *stateReader) ReadBlocks(spool, from, to uint64) (blocks []Block, err er
 		return nil, fmt.Errorf("read offset %d of spool %d: %w", from, spool, err)
 	}
 	return blocks, nil
+}
+
+// ReadPart returns the checked file of the part that has offset, with the errors of ReadBlock.
+func (s *stateReader) ReadPart(spool, offset uint64) (contents []byte, err error) {
+	part, err := s.partAt(spool, offset)
+	if err == nil {
+		contents, err = s.parts.Load(part)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read offset %d of spool %d: %w", offset, spool, err)
+	}
+	return contents, nil
+}
+
+// MaxDecodedBytes is the most that the blocks of a file may have for DecodePart.
+const MaxDecodedBytes = 16 << 20
+
+// DecodePart is ReadBlocks for a file that ReadPart has returned, as if its offsets began at first. It takes it for untrusted input.
+func (s *StateFile) DecodePart(contents []byte, first, from, to uint64) (blocks []Block, err error) {
+	id, moved, dataBytes, err := partfile.Move(contents, 0, first)
+	if err != nil {
+		return nil, err
+	}
+	if dataBytes > MaxDecodedBytes {
+		return nil, fmt.Errorf("its blocks have %d bytes, more than %d", dataBytes, MaxDecodedBytes)
+	}
+	list, err := s.dir.codec().ReadRange(bytes.NewReader(moved), int64(len(moved)), id, from, to)
+	for _, b := range list {
+		blocks = append(blocks, Block(b))
+	}
+	return blocks, err
 }
 
 // partAt returns the part that has offset, or ErrNoBlock.

@@ -43,8 +43,12 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 	replica := raftgroup.Group[*leader.Machine]{Replica: g}
 	var load *shoalpb.Load
 	if len(req.Load) > 0 {
-		sent, unpacked, err := decodeLoad(req.Load)
-		if load = unpacked; err != nil {
+		load = &shoalpb.Load{}
+		err := load.UnmarshalVT(req.Load)
+		if err == nil {
+			err = summarize(load.File, g.State().DecodePart, g.Clock().Now())
+		}
+		if err != nil {
 			return &shoalpb.LoadReply{Refused: "decode a part of a backup: " + err.Error()}
 		}
 		if s.lacksSpace(req.Group, load) {
@@ -56,7 +60,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		if err := m.Check(&shoalpb.Entry{Format: logformat.LastFormat, Proposals: []*shoalpb.Proposal{p}}); err != nil {
 			return &shoalpb.LoadReply{Refused: err.Error()}
 		}
-		if _, err := g.Commit(ctx, &shoalpb.Proposal{Load: sent}); err != nil { // loading it again does no harm
+		if _, err := g.Commit(ctx, p); err != nil { // loading it again does no harm
 			return &shoalpb.LoadReply{NotLeader: true}
 		}
 	}
@@ -74,16 +78,6 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 		r.Outbox = 1
 	}
 	return r
-}
-
-// decodeLoad returns a part as it goes into the log, and as the replicas will apply it.
-func decodeLoad(data []byte) (sent, unpacked *shoalpb.Load, err error) {
-	sent = &shoalpb.Load{}
-	if err := sent.UnmarshalVT(data); err != nil || sent.PackedTail == nil {
-		return sent, sent, err
-	}
-	unpacked = proto.CloneOf(sent)
-	return sent, unpacked, raftgroup.UnpackLoad(unpacked)
 }
 
 // awaitConnectors waits briefly, and reports whether the connectors of a shard that has begun a restore have stopped, and
@@ -113,7 +107,7 @@ func (s *Source) awaitRoutes(parent context.Context, g leader.Replica) bool {
 // lacksSpace reports whether a part of a backup must not be stored, because the disks would run full
 // and the nodes would stop. A part that stores nothing is always allowed, because it may free space.
 func (s *Source) lacksSpace(group uint32, l *shoalpb.Load) bool {
-	return len(l.Messages)+len(l.Queues)+len(l.Sessions)+len(l.Retained)+len(l.Tails) > 0 && s.Full(group)
+	return (len(l.Messages)+len(l.Queues)+len(l.Sessions)+len(l.Retained)+len(l.Tails) > 0 || l.File != nil) && s.Full(group)
 }
 
 // loadReply describes the state of a shard after load was applied; load may be nil.
@@ -126,8 +120,8 @@ func loadReply(m *shard.Machine, name string, load *shoalpb.Load) *shoalpb.LoadR
 	now := m.Loading()
 	r.Left = now.Kept > 0 && now.Backup == load.Backup && (load.End || load.Source == now.Source) // an earlier source is done
 	r.Loaded = now.Backup == "" && now.Loaded == load.Backup
-	for _, t := range load.Tails {
-		if r.TailRecords = m.TailEnd(t.Client); r.Loaded || load.Source < now.Source {
+	if client, _ := tailEndOf(load); client != "" {
+		if r.TailRecords = m.TailEnd(client); r.Loaded || load.Source < now.Source {
 			r.TailRecords = math.MaxUint64
 		}
 	}
@@ -183,8 +177,8 @@ func (t *Taker) Slots(ctx context.Context) (slots, retained []uint32) {
 	return slots, retained
 }
 
-// TakesPackedTails reports whether all nodes can apply a Load with a PackedTail.
-func (t *Taker) TakesPackedTails() bool { return t.Peers.View().Features().PackedTails }
+// TakesFiles reports whether all nodes can apply a Load with a file.
+func (t *Taker) TakesFiles() bool { return t.Peers.View().Features().BackupFiles }
 
 // Now returns the cluster's wall time, for Restore.Now.
 func (t *Taker) Now(ctx context.Context) time.Time {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -28,6 +29,11 @@ type Contents struct {
 // HasTenants reports whether the backup has tenants.
 func (c *Contents) HasTenants() bool { return c.Head.Format >= formatTenants }
 
+// HasFiles reports whether the backup has files of long queues or histories, which only an upgraded cluster takes.
+func (c *Contents) HasFiles() bool {
+	return slices.ContainsFunc(c.Shards, func(s Shard) bool { return s.hasFiles })
+}
+
 // Shard is the part of one shard.
 type Shard struct {
 	Begin *shoalpb.BackupShard
@@ -39,6 +45,7 @@ type Shard struct {
 	tails       position // where those of tails begin; zero if there are none
 	backlog     uint64   // how many these are
 	inHistories uint64   // how many messages its histories had
+	hasFiles    bool
 }
 
 // Read reads a whole backup and checks it.
@@ -107,10 +114,10 @@ func (r *Reader) skipRecords(s *Shard, progress func()) error {
 		switch {
 		case err != nil:
 			return err
-		case b.Tail != nil:
-			s.tails, s.backlog = cmp.Or(s.tails, at), s.backlog+uint64(b.Tail.GetRecords())
+		case b.Tail != nil || b.File != nil:
+			s.tails, s.backlog, s.hasFiles = cmp.Or(s.tails, at), s.backlog+backlogOf(b), s.hasFiles || b.File != nil
 			progress()
-		case b.Rows != nil && (s.tails != position{} || len(b.Rows.Tails) > 0):
+		case b.Rows != nil && (s.tails != position{} || len(b.Rows.Tails) > 0 || b.Rows.File != nil):
 			return inconsistent(fmt.Sprintf("the records of shard %d are out of order", s.Begin.Shard))
 		case b.Rows != nil:
 			for _, h := range b.Rows.Histories {

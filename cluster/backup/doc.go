@@ -15,7 +15,7 @@
 //
 // So it is noticed if blocks are damaged, missing, repeated or exchanged.
 // The first block is a BackupHead, which has the version of the format.
-// For each shard come a BackupShard, any number of Load, any number of compressed LoadTail, and a
+// For each shard come a BackupShard, any number of Load, any number of LoadFile and of compressed LoadTail, and a
 // BackupShardEnd. A shard may begin again;
 // then what came of it before does not count. After the shards come any number of
 // BackupUsers. The last block is a BackupEnd. A file without it is incomplete.
@@ -37,7 +37,7 @@
 // history, which may be another one, knows which of its messages to send.
 //
 // The files of tails are not copied. The copy of the state keeps them from being removed, and they
-// are read when their turn comes.
+// are read when their turn comes. Most go into the backup as they are: see parts.go.
 //
 // # Loading a backup
 //
@@ -45,6 +45,6 @@
 // owns it in the new cluster, as a Load that is committed like any other change. See loader in
 // cluster/internal/state/shard for what a shard does with it.
 //
-// The blocks of tails and histories enter the log as the file has them, compressed: see shoalpb.PackedTail. The nodes' own
-// files cannot be the backup's, because their records have times by the old shard's clock.
+// A file of a tail or a history enters the log as it is. Only the shard's leader unpacks it, to check and describe its records:
+// see "Restored parts" in cluster/internal/state/spool/DESIGN.md.
 package backup

@@ -11,13 +11,12 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
-	"github.com/shoalmq/shoal/storage"
 )
 
 // This file writes histories into a backup: their definitions and their messages, or on request only those that persistent
-// readers have not read. Messages travel as the records of tails do, one part at a time.
+// readers have not read. Messages travel as those of tails do, one part at a time.
 
-// errLostPart is the error of rows.ReadBlocks for a part that no replica has. Readers skip it, and so does a backup.
+// errLostPart is the error of rows for a part that no replica has. The readers of a history skip it, and so does a backup.
 var errLostPart = errors.New("no replica has the part")
 
 // joinReaders returns what stands for all of cursors.
@@ -137,26 +136,9 @@ type historyWriter struct {
 
 func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: run{client: history.Session(state.Definition.Name)}}
-	w.hasErased = state.Erased > 0
+	w.next, w.hasErased = w.from, state.Erased > 0
 	for _, p := range v.Parts {
-		if p.To <= w.from {
-			continue
-		}
-		entries, _, err := spool.ReadByTopic(p, spool.Topics{}, func(from, to uint64) (list []spool.Block, err error) {
-			var blocks []storage.Block
-			blocks, err = x.rows.ReadBlocks(v.ID, from, to)
-			for _, b := range blocks {
-				list = append(list, spool.Block(b))
-			}
-			return list, err
-		})
-		if errors.Is(err, errLostPart) {
-			continue
-		}
-		for i := 0; err == nil && i < len(entries); i++ {
-			err = w.add(entries[i])
-		}
-		if err != nil {
+		if err := w.addPart(v.ID, p); err != nil && !errors.Is(err, errLostPart) {
 			return fmt.Errorf("history %s: %w", state.Definition.Name, err)
 		}
 	}
@@ -168,6 +150,29 @@ func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 		})
 	}
 	return errors.Join(err, w.flush())
+}
+
+func (w *historyWriter) addPart(id uint64, p *spool.Part) error {
+	if p.To <= w.from {
+		return nil
+	}
+	if w.to.travelsAsFile(p, w.from) {
+		err := w.flush()
+		if err == nil {
+			err = w.to.emitFile(&w.run, id, p)
+		}
+		if err == nil {
+			w.next, w.to.counts.HistoryMessages = p.To, w.to.counts.HistoryMessages+p.Len()
+		}
+		return err
+	}
+	entries, _, err := spool.ReadByTopic(p, spool.Topics{}, func(from, to uint64) ([]spool.Block, error) {
+		return leader.SpoolBlocks(w.to.rows.ReadBlocks(id, from, to))
+	})
+	for i := 0; err == nil && i < len(entries); i++ {
+		err = w.add(entries[i])
+	}
+	return err
 }
 
 func (w *historyWriter) add(e spool.Entry) error {

@@ -26,11 +26,13 @@ type rows interface {
 	Read(bucket string, key []byte) ([]byte, error)
 	ReadBlock(spool, offset uint64) (storage.Block, error)
 	ReadBlocks(spool, from, to uint64) ([]storage.Block, error)
+	ReadPart(spool, offset uint64) ([]byte, error)
 }
 
 // recorder turns the rows of one shard into the records of a backup.
 type recorder struct {
 	rows   rows
+	meta   *shoalpb.ShardMeta
 	emit   func(*shoalpb.BackupBlock) error
 	clock  uint64 // the shard's clock at the time of the copy
 	epoch  shard.Epoch
@@ -83,6 +85,9 @@ func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoal
 	x := &recorder{rows: r, emit: emit, source: s, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
 	x.request, x.epoch = req, epoch
+	if x.meta, err = readMeta(r); err != nil {
+		return nil, err
+	}
 	if x.spools, err = spool.Views(r.Scan); err != nil {
 		return nil, err
 	}

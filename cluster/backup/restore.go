@@ -54,8 +54,6 @@ type Restore struct {
 	// Replaces says that the cluster takes the place of the backup's, so that bridges continue their sessions at other brokers.
 	// A copy for a test must not do that.
 	Replaces bool
-	// PacksTails says that the cluster takes a PackedTail.
-	PacksTails bool
 	// Before is set by Run if an earlier Run has loaded all of this backup. Then Run only lets clients in.
 	Before bool
 
@@ -186,7 +184,7 @@ func (r *Restore) eachRecord(source uint32, take func(*shoalpb.Load) error) erro
 	from, err := continueAt(r.File, shard.rows, buffered)
 	for err == nil {
 		var b *shoalpb.BackupBlock
-		if b, err = from.Next(); err != nil || b.ShardEnd != nil || b.Tail != nil {
+		if b, err = from.Next(); err != nil || b.ShardEnd != nil || b.Tail != nil || b.File != nil {
 			break
 		}
 		if b.Rows == nil {

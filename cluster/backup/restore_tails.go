@@ -5,7 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
+	"github.com/klauspost/compress/zstd"
+
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -20,48 +21,75 @@ func (r *Restore) loadTails(ctx context.Context, source uint32) error {
 	if err != nil {
 		return err
 	}
+	decoder, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxBlockBytes))
+	if err != nil {
+		return err
+	}
+	defer decoder.Close()
 	for loaded := map[string]uint64{}; ctx.Err() == nil; {
 		b, err := from.Next()
 		if err != nil || b.ShardEnd != nil {
 			return err
 		}
-		t, load, err := r.partOf(b)
+		load, err := r.loadOf(b, decoder)
 		if err != nil {
 			return err
 		}
-		if loaded[t.Client] < t.First+uint64(len(t.Records)) {
-			if loaded[t.Client], err = r.loadTail(ctx, source, t, load); err != nil {
+		if client, end := tailEndOf(load); loaded[client] < end {
+			load.Source = source
+			if loaded[client], err = r.loadTail(ctx, load); err != nil {
 				return err
 			}
 		}
-		if r.backlog += uint64(len(t.Records)); r.BacklogProgress != nil {
+		if r.backlog += backlogOf(b); r.BacklogProgress != nil {
 			r.BacklogProgress(r.backlog, r.Contents.Counts.Backlog)
 		}
 	}
 	return ctx.Err()
 }
 
-// partOf returns the run of records in a block, and the part that loads it.
-func (r *Restore) partOf(b *shoalpb.BackupBlock) (*shoalpb.LoadTail, *shoalpb.Load, error) {
-	packed := &shoalpb.PackedTail{Data: b.Tail.GetData(), PassedMs: r.passedMs()}
-	t, size, err := raftgroup.UnpackTail(packed, maxBlockBytes)
-	switch {
-	case err != nil || len(t.Records) == 0 || len(t.Records) != int(b.Tail.GetRecords()):
-		return nil, nil, inconsistent("a block of a long queue cannot be decoded")
-	case r.PacksTails && size <= raftgroup.MaxPackedBytes:
-		return t, &shoalpb.Load{PackedTail: packed}, nil
-	}
-	return t, &shoalpb.Load{Tails: []*shoalpb.LoadTail{t}}, nil
+// backlogOf returns how many records of tails and histories a block has.
+func backlogOf(b *shoalpb.BackupBlock) uint64 {
+	return uint64(b.Tail.GetRecords()) + b.File.GetRecords()
 }
 
-// loadTail loads a run of records, and returns how many the shard has of that tail.
-func (r *Restore) loadTail(ctx context.Context, source uint32, t *shoalpb.LoadTail, load *shoalpb.Load) (uint64, error) {
-	shard, end := r.shardOf(t.Client), t.First+uint64(len(t.Records))
-	load.Source = source
+// loadOf returns the part that loads a block with a file or a run of records.
+func (r *Restore) loadOf(b *shoalpb.BackupBlock, decoder *zstd.Decoder) (*shoalpb.Load, error) {
+	if b.File != nil {
+		b.File.ClockMs += r.passedMs()
+		return &shoalpb.Load{File: b.File}, nil
+	}
+	t := &shoalpb.LoadTail{}
+	data, err := decoder.DecodeAll(b.Tail.GetData(), nil)
+	if err != nil || t.UnmarshalVT(data) != nil || len(t.Records) == 0 || len(t.Records) != int(b.Tail.GetRecords()) {
+		return nil, inconsistent("a block of a long queue cannot be decoded")
+	}
+	for _, x := range t.Records {
+		r.reduceExpiry(x.Message)                           // the shard counts those that have expired
+		x.Message = x.Message.WithReceived(1000 * x.WallMs) // or it would lose its time when it leaves the tail
+	}
+	return &shoalpb.Load{Tails: []*shoalpb.LoadTail{t}}, nil
+}
+
+// tailEndOf returns the tail or history that l continues, "" if there is none, and how many records that has afterwards.
+func tailEndOf(l *shoalpb.Load) (client string, end uint64) {
+	if f := l.File; f != nil {
+		return f.Client, f.First + f.Records
+	}
+	for _, t := range l.Tails {
+		client, end = t.Client, t.First+uint64(len(t.Records))
+	}
+	return client, end
+}
+
+// loadTail loads a part of loadOf, and returns how many records the shard has of that tail.
+func (r *Restore) loadTail(ctx context.Context, load *shoalpb.Load) (uint64, error) {
+	client, end := tailEndOf(load)
+	shard := r.shardOf(client)
 	reply, err := r.send(ctx, shard, load)
 	if err == nil && (reply.Refused != "" || reply.TailRecords < end) {
 		why := cmp.Or(reply.Refused, fmt.Sprintf("it has %d messages of it instead of %d", reply.TailRecords, end))
-		err = fmt.Errorf("shard %d does not accept the long queue of %q: %s", shard, t.Client, why)
+		err = fmt.Errorf("shard %d does not accept the long queue of %q: %s", shard, client, why)
 	}
 	return reply.GetTailRecords(), err
 }

@@ -163,7 +163,6 @@ func (list shards) restoring(t testing.TB, file []byte, stop int) *Restore {
 	}
 	loads := 0
 	r := &Restore{File: bytes.NewReader(file), Contents: c, Slots: list.slots(), Retained: list.slots(), Progress: func(string) {}}
-	r.PacksTails = stop%2 != 0
 	r.Load = func(_ context.Context, group uint32, load *shoalpb.Load) (*shoalpb.LoadReply, error) {
 		if load == nil {
 			if m := list[group-1].m; m.Loading().Backup == "" {
@@ -178,10 +177,14 @@ func (list shards) restoring(t testing.TB, file []byte, stop int) *Restore {
 		s := list[group-1]
 		data, err := load.MarshalVT()
 		if err == nil {
-			_, load, err = decodeLoad(data)
+			load = &shoalpb.Load{}
+			err = load.UnmarshalVT(data)
 		}
 		if err != nil {
 			t.Fatal(err)
+		}
+		if err := summarize(load.File, decodePart, s.m.Clock()); err != nil {
+			return &shoalpb.LoadReply{Refused: err.Error()}, nil
 		}
 		s.apply(&shoalpb.Proposal{Load: load})
 		if stop >= 0 {
@@ -391,7 +394,7 @@ func TestInterruptedRestore(t *testing.T) {
 
 // TestOtherBackupAfterInterruption: wherever the first restore has stopped, the second is refused, and does not wait for the first's messages.
 func TestOtherBackupAfterInterruption(t *testing.T) {
-	file := spilled(t).backup(t)
+	file := spilled(t, 0).backup(t)
 	for stop := 1; ; stop++ {
 		to := newShards(t, 1)
 		if !errors.Is(to.restoring(t, file, stop).Run(t.Context()), errInterrupted) {

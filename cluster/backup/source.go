@@ -204,7 +204,7 @@ type mendedCopy struct {
 }
 
 func (c mendedCopy) ReadBlock(spool, offset uint64) (b storage.Block, err error) {
-	err = c.untilMended(func() (err error) {
+	err = c.untilMended(spool, offset, func() (err error) {
 		b, err = c.Copy.ReadBlock(spool, offset)
 		return err
 	})
@@ -212,16 +212,22 @@ func (c mendedCopy) ReadBlock(spool, offset uint64) (b storage.Block, err error)
 }
 
 func (c mendedCopy) ReadBlocks(spool, from, to uint64) (blocks []storage.Block, err error) {
-	err = c.untilMended(func() (err error) {
-		if blocks, err = c.Copy.ReadBlocks(spool, from, to); err != nil && leader.IsLost(c.replica, spool, from) {
-			return errLostPart
-		}
+	err = c.untilMended(spool, from, func() (err error) {
+		blocks, err = c.Copy.ReadBlocks(spool, from, to)
 		return err
 	})
 	return blocks, err
 }
 
-func (c mendedCopy) untilMended(read func() error) error {
+func (c mendedCopy) ReadPart(spool, offset uint64) (contents []byte, err error) {
+	err = c.untilMended(spool, offset, func() (err error) {
+		contents, err = c.Copy.ReadPart(spool, offset)
+		return err
+	})
+	return contents, err
+}
+
+func (c mendedCopy) untilMended(spool, offset uint64, read func() error) error {
 	for end := time.Now().Add(mendTimeout); ; task.Pause(c.ctx, mendEvery) {
 		err := read()
 		if !errors.Is(err, storage.ErrBadPart) || c.ctx.Err() != nil {
@@ -229,6 +235,9 @@ func (c mendedCopy) untilMended(read func() error) error {
 		}
 		if missing := checkNothingMissing(c.replica); missing != nil {
 			return missing
+		}
+		if leader.IsLost(c.replica, spool, offset) {
+			return errLostPart
 		}
 		if time.Now().After(end) {
 			return refusef(`no other replica has supplied a file, see "shoal health": %v`, err)

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"fmt"
-	"math"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
@@ -33,54 +32,66 @@ func (x *recorder) emitTails() error {
 	return nil
 }
 
-func (x *recorder) emitTail(t sessionTail, v spool.View) (err error) {
-	block, m := &run{client: t.client}, &shoalpb.Message{}
-	var decoder spool.Decoder
-	var data []byte
-	for offset := v.Seek(0); offset < v.End; {
-		if len(data) == 0 {
-			if data, err = x.recordsAt(v, offset); err != nil {
-				return err
-			}
-		}
-		var r spool.Record
-		if r, data, err = decoder.View(data, m); err != nil {
+func (x *recorder) emitTail(t sessionTail, v spool.View) error {
+	r := &run{client: t.client}
+	for _, p := range v.Parts {
+		if err := x.emitTailPart(r, t.row.Marks, v, p); err != nil {
 			return err
 		}
-		if !r.IsErased() && !shard.IsRemoved(t.row.Marks, offset) {
-			m.PublishedUs = 0 // no part of the file's format
-			block.add(&shoalpb.LoadRecord{
-				Message: shard.Remaining(m, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
-			})
+	}
+	for _, b := range v.Open {
+		if err := x.addTailBlock(r, t.row.Marks, v, b); err != nil {
+			return err
 		}
-		if offset++; len(data) == 0 {
-			offset = v.Seek(offset)
+	}
+	return x.flushTail(r)
+}
+
+func (x *recorder) emitTailPart(r *run, marks *shoalpb.TailMarks, v spool.View, p *spool.Part) error {
+	if x.travelsAsFile(p, v.Cursor) && len(marks.GetRemoved()) == 0 {
+		if err := x.flushTail(r); err != nil {
+			return err
 		}
-		if block.isFull() || offset == v.End {
-			count, err := x.emitRun(block)
-			if x.counts.Queued += count; err != nil {
-				return err
-			}
+		x.counts.Queued += p.Len()
+		return x.emitFile(r, v.ID, p)
+	}
+	for offset := max(p.From, v.Cursor); offset < p.To; {
+		b, err := x.rows.ReadBlock(v.ID, offset)
+		if err == nil && p.IsRestored() {
+			b.Data, err = p.Convert(b.Data)
 		}
+		if err == nil {
+			err = x.addTailBlock(r, marks, v, spool.Block(b))
+		}
+		if err != nil {
+			return err
+		}
+		offset = b.To
 	}
 	return nil
 }
 
-// recordsAt returns the encoded records from an offset to the end of its block.
-func (x *recorder) recordsAt(v spool.View, offset uint64) ([]byte, error) {
-	var block spool.Block
-	for _, b := range v.Open {
-		if b.From <= offset {
-			block = b
+// addTailBlock adds the messages of b that still belong to the tail to the run.
+func (x *recorder) addTailBlock(to *run, marks *shoalpb.TailMarks, v spool.View, b spool.Block) error {
+	next := b.From
+	return spool.Scan(b.Data, func(r *spool.Record) error {
+		offset := next
+		if next++; offset < v.Cursor || r.IsErased() || shard.IsRemoved(marks, offset) {
+			return nil
 		}
-	}
-	if block.Data == nil {
-		b, err := x.rows.ReadBlock(v.ID, offset)
-		if err != nil {
-			return nil, err
+		r.Message.PublishedUs = 0 // no part of the file's format
+		to.add(&shoalpb.LoadRecord{
+			Message: shard.Remaining(r.Message, r.At, x.clock), Flag: uint32(r.Flag &^ queue.Denied), Identifiers: r.From.List(), Share: r.From.Text(), WallMs: r.WallUs / 1000,
+		})
+		if !to.isFull() {
+			return nil
 		}
-		block = spool.Block(b)
-	}
-	_, rest, _ := spool.Split(block.Data, int(offset-block.From), math.MaxInt)
-	return rest, nil
+		return x.flushTail(to)
+	})
+}
+
+func (x *recorder) flushTail(r *run) error {
+	count, err := x.emitRun(r)
+	x.counts.Queued += count
+	return err
 }

@@ -2,7 +2,9 @@ package backup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -10,21 +12,44 @@ import (
 	"strings"
 	"testing"
 
-	"google.golang.org/protobuf/proto"
-
-	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
 
-// A memory keeps the blocks of parts as rows, and never drops them.
+// A memory keeps the blocks of parts as rows, and never drops them. Its files are the blocks in JSON.
 
 func (m memory) PutBlock(id, from, to uint64, data []byte) error {
 	return m.Put(fmt.Sprint("spool ", id), fmt.Append(nil, from, to), data)
 }
 
-func (memory) SealPart(_, _, _ uint64) error   { return nil }
+func (m memory) SealPart(id, from, to uint64) error {
+	blocks, err := m.ReadBlocks(id, from, to)
+	contents, _ := json.Marshal(blocks)
+	return errors.Join(err, m.Put(fmt.Sprint("files ", id), fmt.Append(nil, from), contents))
+}
+
+func (m memory) PutPart(id, from, to uint64, contents []byte) error {
+	blocks, err := decodePart(contents, from, from, to)
+	for _, b := range blocks {
+		err = errors.Join(err, m.PutBlock(id, b.From, b.To, b.Data))
+	}
+	return errors.Join(err, m.SealPart(id, from, to))
+}
+
+func (m memory) ReadPart(id, from uint64) ([]byte, error) {
+	return m.Read(fmt.Sprint("files ", id), fmt.Append(nil, from))
+}
+
+func decodePart(contents []byte, first, _, _ uint64) (blocks []storage.Block, err error) {
+	err = json.Unmarshal(contents, &blocks)
+	for i, b := range blocks {
+		blocks[i].From, blocks[i].To = first, first+b.To-b.From
+		first = blocks[i].To
+	}
+	return blocks, err
+}
+
 func (memory) DropBlocks(_, _, _ uint64) error { return nil }
 
 func (m memory) ReadBlock(id, offset uint64) (b storage.Block, err error) {
@@ -48,10 +73,12 @@ func (m memory) ReadBlocks(id, from, to uint64) (blocks []storage.Block, err err
 
 var spilledClients = []string{"a", "b", "c"}
 
-// spilled returns two shards with tails that begin within a block, have a gap, and take several Loads.
-func spilled(t *testing.T) shards {
+// spilled returns two shards with tails that begin within a block, have a gap, and take several Loads. Their parts
+// have 32 KiB, so those with a smaller blockBytes travel as files.
+func spilled(t *testing.T, blockBytes uint64) shards {
 	list := newShards(t, 2)
 	for _, s := range list {
+		s.apply(&shoalpb.Proposal{Limits: &shoalpb.ShardLimits{BlockBytes: blockBytes}})
 		s.apply(&shoalpb.Proposal{Load: &shoalpb.Load{Backup: "first"}})
 		s.apply(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 1 << 20}}) // makes parts small
 	}
@@ -89,20 +116,32 @@ func (list shards) records() (lines []string) {
 			if err != nil {
 				b.From, b.To, b.Data, _ = s.m.SpoolBlock(tail.ID, offset)
 			}
+			if p, _ := s.m.SealedPart(tail.ID, offset); p.IsRestored() {
+				b.Data, _ = p.Convert(b.Data)
+			}
 			_, rest, _ := spool.Split(b.Data, int(offset-b.From), math.MaxInt)
 			r, _, err := spool.Decode(rest)
 			lines = append(lines, fmt.Sprint(r.Message.GetTopic(), len(r.Message.GetPayload()), r.Flag, r.From, r.WallUs, err))
+		}
+		for _, mark := range append(tail.Marks.Shares, &shoalpb.ShareMark{End: tail.Marks.UnsharedEnd}) {
+			lines = append(lines, fmt.Sprint(mark.Share, " ends before the last ", tail.End-mark.End))
 		}
 	}
 	return lines
 }
 
-// TestTailsAreRestored interrupts a restore at each step, and delivers each run of records twice.
+// TestTailsAreRestored interrupts a restore at each step, and delivers each run of records and each file twice.
 func TestTailsAreRestored(t *testing.T) {
-	from := spilled(t)
+	t.Run("runs", func(t *testing.T) { testTailsAreRestored(t, 0) })
+	t.Run("files", func(t *testing.T) { testTailsAreRestored(t, 16<<10) })
+}
+
+func testTailsAreRestored(t *testing.T, blockBytes uint64) {
+	t.Parallel()
+	from := spilled(t, blockBytes)
 	file, want := from.backup(t), from.records()
-	if len(want) < 150 || len(file) > 50<<10 {
-		t.Fatalf("%d records take %d bytes", len(want), len(file))
+	if c, err := Read(bytes.NewReader(file)); err != nil || len(want) < 150 || c.HasFiles() != (blockBytes > 0) || !c.HasFiles() && len(file) > 50<<10 {
+		t.Fatalf("%d records take %d bytes: %v", len(want), len(file), err)
 	}
 	for stop, interrupted := 0, true; interrupted; stop++ {
 		to := newShards(t, 1+2*(stop%2))
@@ -110,17 +149,14 @@ func TestTailsAreRestored(t *testing.T) {
 			s.apply(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 1}})
 		}
 		interrupted = errors.Is(to.restore(t, file, stop), errInterrupted)
-		r, repeated := to.restoring(t, file, -1), 0
+		r, repeated, sent := to.restoring(t, file, -1), 0, map[string]bool{}
 		load := r.Load
 		r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
-			seen := proto.CloneOf(l)
-			if err := raftgroup.UnpackLoad(seen); err != nil {
-				t.Fatal(err)
-			}
-			for _, tail := range seen.GetTails() {
-				if tail.First > 0 && tail.First < to[group-1].m.TailEnd(tail.Client) {
+			if client, end := tailEndOf(cmp.Or(l, &shoalpb.Load{})); client != "" {
+				if sent[client] && end <= to[group-1].m.TailEnd(client) {
 					repeated++
 				}
+				sent[client] = true // the answer to the first tells how far the shard is
 				_, _ = load(ctx, group, l)
 			}
 			return load(ctx, group, l)
@@ -136,12 +172,12 @@ func TestTailsAreRestored(t *testing.T) {
 
 // TestTailsAreNotLeftOut: a file that lacks a run gives no shorter queue.
 func TestTailsAreNotLeftOut(t *testing.T) {
-	file := spilled(t).backup(t)
+	file := spilled(t, 16<<10).backup(t)
 	r := newShards(t, 1).restoring(t, file, -1)
 	load := r.Load
 	r.Load = func(ctx context.Context, group uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
 		if l != nil {
-			l.Tails, l.PackedTail = nil, nil
+			l.Tails, l.File = nil, nil
 		}
 		return load(ctx, group, l)
 	}
@@ -157,6 +193,19 @@ func TestTailsAreNotLeftOut(t *testing.T) {
 	i := slices.IndexFunc(blocks, func(b *shoalpb.BackupBlock) bool { return b.Tail != nil })
 	if _, err := Read(bytes.NewReader(written(t, slices.Concat(blocks[:i], blocks[i+1:])...))); !errors.Is(err, errInconsistent) {
 		t.Errorf("a run is missing: %v", err)
+	}
+	f := blocks[slices.IndexFunc(blocks, func(b *shoalpb.BackupBlock) bool { return b.File != nil })].File
+	whole := f.Contents
+	for want, change := range map[string]func([]storage.Block) []storage.Block{
+		"messages instead of": func(b []storage.Block) []storage.Block { return b[:1] },
+		"malformed record":    func(b []storage.Block) []storage.Block { b[0].Data = b[0].Data[:100]; return b },
+		"flags":               func(b []storage.Block) []storage.Block { b[0].Data[2] = 3; return b },
+	} {
+		list, _ := decodePart(whole, 0, 0, 0)
+		f.Contents, _ = json.Marshal(change(list))
+		if err := newShards(t, 1).restore(t, written(t, blocks...), -1); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("a bad file: %v, want %q", err, want)
+		}
 	}
 	blocks[i].Tail.Data = blocks[i].Tail.Data[:20]
 	if err := newShards(t, 1).restore(t, written(t, blocks...), -1); !errors.Is(err, errInconsistent) {

@@ -10,7 +10,7 @@ type Features struct {
 	Tenants     bool // the directory keeps tenants
 	Replays     bool // an operator may replay a range of a history into a session
 	Erases      bool // operators may erase the messages of some topics
-	PackedTails bool // the blocks of a backup may enter the log compressed
+	BackupFiles bool // the files of tails and histories travel through a backup as they are
 }
 
 // FeaturesOf returns the features of a format.
@@ -23,6 +23,6 @@ func FeaturesOf(format uint32) Features {
 		Applies:     format >= FormatShortages,
 		Replays:     format >= FormatShortages,
 		Erases:      format >= FormatShortages,
-		PackedTails: format >= FormatShortages,
+		BackupFiles: format >= FormatShortages,
 	}
 }

@@ -162,7 +162,7 @@ const FormatLoans = 18
 //   - A history remembers when it got and lost each Topic Filter, and when a restore or a recovery interrupted it.
 //   - An operator may replay a range of a history into a session.
 //   - Operators may erase the messages of some topics. Spools then have tombstones.
-//   - The blocks of a backup enter the log compressed.
+//   - A restore loads the files of tails and histories as they are.
 const FormatShortages = 19
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node

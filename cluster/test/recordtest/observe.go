@@ -183,5 +183,6 @@ func (r rowCounts) Put(bucket string, _, _ []byte) error {
 
 func (rowCounts) Delete(string, []byte) error             { return nil }
 func (rowCounts) PutBlock(_, _, _ uint64, _ []byte) error { return nil }
+func (rowCounts) PutPart(_, _, _ uint64, _ []byte) error  { return nil }
 func (rowCounts) SealPart(_, _, _ uint64) error           { return nil }
 func (rowCounts) DropBlocks(_, _, _ uint64) error         { return nil }

@@ -26,7 +26,7 @@ var (
 		"TakeoverRequest", "TakeoverReply", "AwaitRequest", "AwaitReply", "TunnelFrame",
 	}
 	// zeroCopy are the messages whose UnmarshalVTUnsafe aliases its input.
-	zeroCopy = []string{"Message", "HistoryOrigin", "RouteChange", "LoadRecord"}
+	zeroCopy = []string{"Message", "HistoryOrigin", "RouteChange"}
 )
 
 func main() { protogen.Options{}.Run(generate) }

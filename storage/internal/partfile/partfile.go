@@ -118,8 +118,8 @@ type entry struct {
 	storedBytes, storedCRC uint32
 }
 
-// readIndex reads the index of a file of size bytes, which must be the part id.
-func readIndex(r io.ReaderAt, size int64, id ID) ([]entry, error) {
+// readHead reads the header and the index of a file of size bytes, without their checksum.
+func readHead(r io.ReaderAt, size int64) ([]byte, error) {
 	head, err := readAt(r, size, 0, headerBytes, nil)
 	if err != nil {
 		return nil, err
@@ -137,12 +137,21 @@ func readIndex(r io.ReaderAt, size int64, id ID) ([]entry, error) {
 	if end == headerBytes || be.Uint32(head[end:]) != durable.Checksum(head[:end]) {
 		return nil, errors.New("the checksum of the index does not match")
 	}
-	if idOf(head[:end]) != id {
+	return head[:end], nil
+}
+
+// readIndex reads the index of a file of size bytes, which must be the part id.
+func readIndex(r io.ReaderAt, size int64, id ID) ([]entry, error) {
+	head, err := readHead(r, size)
+	if err != nil {
+		return nil, err
+	}
+	if idOf(head) != id {
 		return nil, errors.New("it has the contents of another file")
 	}
 	var index []entry
-	from, at := id.From, int64(len(head))
-	for b := range slices.Chunk(head[headerBytes:end], entryBytes) {
+	from, at := id.From, int64(len(head)+durable.CRCBytes)
+	for b := range slices.Chunk(head[headerBytes:], entryBytes) {
 		e := entry{from, be.Uint64(b), at, be.Uint32(b[8:]), be.Uint32(b[12:]), be.Uint32(b[16:]), be.Uint32(b[20:])}
 		if e.to <= from || e.dataBytes > maxBlockBytes || e.storedBytes > e.dataBytes {
 			return nil, fmt.Errorf("entry %d of the index is invalid", len(index))
@@ -228,4 +237,21 @@ func Check(r io.ReaderAt, size int64, id ID) error {
 		return fmt.Errorf("it has %d bytes too many", extra)
 	}
 	return nil
+}
+
+// Move checks a file, and returns a copy whose blocks belong to a spool from an offset on. dataBytes is their size.
+func Move(contents []byte, spool, from uint64) (id ID, moved []byte, dataBytes uint64, err error) {
+	head, err := readHead(bytes.NewReader(contents), int64(len(contents)))
+	if err != nil {
+		return ID{}, nil, 0, err
+	}
+	shift := from - be.Uint64(head[24:])
+	be.PutUint64(head[16:], spool)
+	be.PutUint64(head[24:], from)
+	for e := range slices.Chunk(head[headerBytes:], entryBytes) {
+		be.PutUint64(e, be.Uint64(e)+shift)
+		dataBytes += uint64(be.Uint32(e[8:]))
+	}
+	id, moved = idOf(head), slices.Concat(head, be.AppendUint32(nil, durable.Checksum(head)), contents[len(head)+durable.CRCBytes:])
+	return id, moved, dataBytes, Check(bytes.NewReader(moved), int64(len(moved)), id)
 }

@@ -97,6 +97,9 @@ func FuzzRead(f *testing.F) {
 		file = bytes.Clone(file)
 		id := correctChecksums(file)
 		_ = check(file, id)
+		if to, moved, _, err := Move(file, 3, offset); err == nil && (to.From != offset || to.To-to.From != id.To-id.From || len(moved) != len(file)) {
+			t.Errorf("%+v is moved to %+v", id, to)
+		}
 		b, err := read(c, file, id, offset)
 		if err != nil {
 			return

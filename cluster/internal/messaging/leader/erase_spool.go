@@ -114,7 +114,7 @@ func (p *erasePage) readPiece(ctx context.Context, h shard.Holder, piece *shard.
 		return entries, t == spool.Topics{}, err
 	}
 	if p.scanned += int(piece.Bytes); blocks == nil {
-		blocks, err = spoolBlocks(g.State().ReadBlocks(p.at.Spool, piece.From, piece.To))
+		blocks, err = readTail(g, p.at.Spool, &piece.Part, piece.From, piece.To)
 	}
 	for _, b := range blocks {
 		b.Entries(0, func(e spool.Entry) bool {

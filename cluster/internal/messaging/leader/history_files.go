@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
-	"github.com/shoalmq/shoal/storage"
 )
 
 const (
@@ -63,14 +62,7 @@ func (f *historyFiles) read(ctx context.Context, g Replica, id uint64, p *spool.
 	if kept := f.find(key); kept != nil { // from the reader before this one
 		return kept.entries, len(kept.entries) * entryMemory, nil
 	}
-	entries, bytes, err = spool.ReadByTopic(p, t, func(from, to uint64) ([]spool.Block, error) {
-		return spoolBlocks(g.State().ReadBlocks(id, from, to))
-	})
-	g.Read(func(m *Machine) {
-		if !m.HasPart(id, p.From, p.Sum) { // an erase may have replaced the file between two reads
-			entries, err = nil, storage.ErrNoBlock
-		}
-	})
+	entries, bytes, err = spool.ReadByTopic(p, t, func(from, to uint64) ([]spool.Block, error) { return readFile(g, id, p, from, to) })
 	if err == nil && bytes > 2*historyStepBytes {
 		f.keep(&keptPart{key, entries, bytes + len(entries)*entryMemory})
 	}

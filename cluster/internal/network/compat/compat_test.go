@@ -174,7 +174,7 @@ func TestBytesAreKnown(t *testing.T) {
 	opaque := strings.Fields(`APILogin.token_sum Message.payload Message.properties ConnectorNote.value Fence.slots ShardMeta.slots
 		LoadQueue.queue QueueRow.queue SessionRow.queue RouteChange.seats RouteTarget.seats RuleList.rules
 		AskRequest.query AskReply.answer HelloReply.status HistorySource.name WatchReply.events TunnelFrame.data ProbeRequest.padding
-		Batch.lineage StreamRow.lineage BackupTail.data PackedTail.data PartRow.records Refill.records ErasedPart.records EraseCursor.name RemovedRecords.bits
+		Batch.lineage StreamRow.lineage BackupTail.data LoadFile.contents PartRow.records Refill.records ErasedPart.records EraseCursor.name RemovedRecords.bits
 		StoredConnector.definition StoredConnector.secrets StoredConnector.encrypted_secrets Subject.address`)
 	found := map[string]bool{}
 	eachMessage(func(m protoreflect.MessageDescriptor) {

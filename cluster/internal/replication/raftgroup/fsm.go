@@ -42,7 +42,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 		if l.Type != raft.LogCommand {
 			continue
 		}
-		e, err := DecodeEntry(&f.decoder, l.Data)
+		e, err := f.decoder.Entry(l.Data)
 		if err != nil {
 			f.stop(l.Index, fmt.Errorf("decode: %w", err))
 		}

@@ -93,6 +93,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 		for _, t := range c.Tails {
 			m.loadTail(t)
 		}
+		m.loadFile(c.File)
 	}
 	if c.Source == 0 || c.Source == row.expiry || !m.rules.LoadsRetainedOnce { // a repeated part must not undo a Will that cleared them
 		for _, x := range c.Retained {
@@ -230,7 +231,7 @@ func (m *machine) loadTail(c *shoalpb.LoadTail) {
 		m.loadHistoryRecords(h, c)
 		return
 	}
-	if !m.rules.LoadsTails || s == nil || !s.durable || m.isFromBeforeLoad(s) || c.First > have {
+	if !m.takesLoadedTail(s) || c.First > have {
 		return
 	}
 	m.touch(s)
@@ -241,6 +242,11 @@ func (m *machine) loadTail(c *shoalpb.LoadTail) {
 		}
 		m.queues.LoadRecord(m.handle(s), r)
 	}
+}
+
+// takesLoadedTail reports whether s, which may be nil, is a session of the backup.
+func (m *machine) takesLoadedTail(s *session) bool {
+	return m.rules.LoadsTails && s != nil && s.durable && !m.isFromBeforeLoad(s)
 }
 
 // TailEnd returns how many records the tail of a client has ever had, or how many a history has. Neither loses any while a

@@ -51,7 +51,6 @@ func fill(m protoreflect.Message) {
 		switch fd := fields.Get(i); {
 		case fd.Message() != nil && (m.Descriptor().Name() == "Batch" || m.Descriptor().Name() == "Answer"):
 			// Commands are filled one by one; the answers that an outbox gets have a code alone.
-		case fd.Name() == "packed_tail": // it is unpacked before a machine sees it
 		case m.Descriptor().Name() == "OutboxSent" && fd.Message() != nil: // only of processes
 			m.Set(fd, protoreflect.ValueOfMessage((&shoalpb.Target{Node: "c", Boot: 1}).ProtoReflect()))
 		case fd.Message() != nil && fd.IsList():

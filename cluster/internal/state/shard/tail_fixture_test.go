@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -42,6 +43,8 @@ func (r memRows) SealPart(id, from, to uint64) error {
 	}
 	return nil
 }
+
+func (memRows) PutPart(_, _, _ uint64, _ []byte) error { return errors.ErrUnsupported } // package backup tests these
 
 func (r memRows) DropBlocks(id, from, to uint64) error {
 	for offset := from; offset < to; offset++ {

@@ -192,7 +192,10 @@ func ReadByTopic(p *Part, t Topics, read func(from, to uint64) ([]Block, error))
 			}
 		}
 	}
-	return entries, bytes, sortByOffset(p, entries)
+	if err = sortByOffset(p, entries); err == nil && p.IsRestored() {
+		err = p.convertEntries(entries)
+	}
+	return entries, bytes, err
 }
 
 // parseIndex returns where the pages begin and the last one ends, their keys, and the rest of the first page.

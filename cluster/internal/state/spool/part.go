@@ -21,6 +21,8 @@ type Part struct {
 	MinAt, MaxAt, MinWallUs, MaxWallUs, Until uint64
 	// Erased counts the tombstones. They have a length, but no size and no time.
 	Erased uint64
+	// FileClock is 0 unless the part is restored. Then it is MinAt on the clock of the records in its file: see restored.go.
+	FileClock uint64
 	// Sum is the CRC-32C of the encoded records of a sealed part.
 	Sum uint32
 }

@@ -95,14 +95,19 @@ func (d *Decoder) View(data []byte, m *shoalpb.Message) (r Record, rest []byte, 
 
 // Scan visits the records of data without copying them, until visit returns an error. Each is valid only during
 // its visit.
-func Scan(data []byte, visit func(*Record) error) error {
-	var d Decoder
-	var r Record
-	m := &shoalpb.Message{}
+func Scan(data []byte, visit func(*Record) error) error { return new(scanner).scan(data, visit) }
+
+// scanner has the memory that Scan needs.
+type scanner struct {
+	Decoder
+	record  Record
+	message shoalpb.Message
+}
+
+func (s *scanner) scan(data []byte, visit func(*Record) error) (err error) {
 	for n := 0; len(data) > 0; n++ {
-		var err error
-		if r, data, err = d.View(data, m); err == nil {
-			err = visit(&r)
+		if s.record, data, err = s.View(data, &s.message); err == nil {
+			err = visit(&s.record)
 		}
 		if err != nil {
 			return fmt.Errorf("record %d: %w", n, err)

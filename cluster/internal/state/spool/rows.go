@@ -40,7 +40,7 @@ func (b *openBlock) Row(statefile.Encoder) []byte  { return b.encode(b.spool, b.
 func (p *Part) encode(spool uint64, records []byte) []byte {
 	return statefile.Encode(&shoalpb.PartRow{
 		Spool: spool, From: p.From, To: p.To, Bytes: p.Bytes, Size: p.Size, MinAtMs: p.MinAt, MaxAtMs: p.MaxAt,
-		MinWallUs: p.MinWallUs, MaxWallUs: p.MaxWallUs, UntilMs: p.Until, Sum: p.Sum, Records: records, Erased: p.Erased,
+		MinWallUs: p.MinWallUs, MaxWallUs: p.MaxWallUs, UntilMs: p.Until, Sum: p.Sum, Records: records, Erased: p.Erased, FileClockMs: p.FileClock,
 	})
 }
 
@@ -118,7 +118,7 @@ func (set *Set) restorePart(v []byte, open bool, ends map[*Spool]uint64) error {
 	}
 	s, p := set.byID[row.Spool], Part{
 		From: row.From, To: row.To, Bytes: row.Bytes, Size: row.Size, MinAt: row.MinAtMs, MaxAt: row.MaxAtMs,
-		MinWallUs: row.MinWallUs, MaxWallUs: row.MaxWallUs, Until: row.UntilMs, Sum: row.Sum, Erased: row.Erased,
+		MinWallUs: row.MinWallUs, MaxWallUs: row.MaxWallUs, Until: row.UntilMs, Sum: row.Sum, Erased: row.Erased, FileClock: row.FileClockMs,
 	}
 	if s == nil || p.From < ends[s] || p.To <= p.From || p.Erased >= p.To-p.From || p.To > s.end || open && !p.describes(row.Records) {
 		return fmt.Errorf("records %d to %d do not fit spool %d: %w", p.From, p.To, row.Spool, statefile.ErrCorrupt)

@@ -114,7 +114,7 @@ func (set *Set) addPart(p *sealedPart) {
 	set.file.Touch(p)
 	set.parts++
 	set.unwritten = append(set.unwritten, p)
-	set.unwrittenBytes += p.Bytes
+	set.unwrittenBytes += p.memory()
 }
 
 func (set *Set) removePart(p *sealedPart) {
@@ -127,10 +127,8 @@ func (set *Set) removePart(p *sealedPart) {
 }
 
 func (set *Set) freeBlocks(p *sealedPart) {
-	if p.blocks != nil {
-		p.blocks = nil
-		set.unwrittenBytes -= p.Bytes
-	}
+	set.unwrittenBytes -= p.memory()
+	p.blocks, p.file = nil, nil
 }
 
 // Files stores sealed parts. The statefile.Rows of a checkpoint must implement it, and commit both together.
@@ -139,6 +137,8 @@ type Files interface {
 	// PutBlock adds a block to the part that SealPart then completes.
 	PutBlock(spool, from, to uint64, data []byte) error
 	SealPart(spool, from, to uint64) error
+	// PutPart stores the file of a restored part.
+	PutPart(spool, from, to uint64, contents []byte) error
 	// DropBlocks deletes a part, if it exists.
 	DropBlocks(spool, from, to uint64) error
 }
@@ -147,17 +147,19 @@ type Files interface {
 type writing struct {
 	set            *Set
 	parts, removed []*sealedPart
-	blocks         [][]Block // of each of parts, which apply may remove meanwhile
-	dirtyBytes     uint64
+	// These are of each of parts, which apply may remove meanwhile.
+	blocks     [][]Block
+	files      [][]byte
+	dirtyBytes uint64
 }
 
 // Freeze begins a checkpoint. A part that was removed before is never written.
 func (set *Set) Freeze() statefile.Part {
 	w := &writing{set: set, removed: set.removed, dirtyBytes: set.dirtyBytes}
-	w.parts = slices.DeleteFunc(set.unwritten, func(p *sealedPart) bool { return p.blocks == nil })
+	w.parts = slices.DeleteFunc(set.unwritten, func(p *sealedPart) bool { return p.memory() == 0 })
 	for _, p := range w.parts {
 		p.offered = true
-		w.blocks = append(w.blocks, p.blocks)
+		w.blocks, w.files = append(w.blocks, p.blocks), append(w.files, p.file)
 	}
 	set.unwritten, set.removed, set.dirtyBytes = nil, nil, 0
 	set.large, set.largeData = Record{}, nil
@@ -175,14 +177,17 @@ func (w *writing) Write(rows statefile.Rows) error {
 		}
 	}
 	for i, p := range w.parts {
-		if err := writePart(files, p, w.blocks[i]); err != nil {
+		if err := writePart(files, p, w.blocks[i], w.files[i]); err != nil {
 			return fmt.Errorf("write part %d of spool %d: %w", p.From, p.spool, err)
 		}
 	}
 	return nil
 }
 
-func writePart(files Files, p *sealedPart, blocks []Block) error {
+func writePart(files Files, p *sealedPart, blocks []Block, file []byte) error {
+	if p.IsRestored() {
+		return files.PutPart(p.spool, p.From, p.To, file)
+	}
 	if p.byTopic {
 		blocks = sortByTopic(&p.Part, blocks)
 	}

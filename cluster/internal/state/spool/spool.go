@@ -40,11 +40,20 @@ type sealedPart struct {
 	Part
 	spool   uint64
 	byTopic bool
-	// blocks is nil once a checkpoint has written the part, or the part is removed.
+	// The part has blocks, or if it is restored a file, until a checkpoint has written it or it is removed.
 	blocks []Block
+	file   []byte
 	// offered: a checkpoint has tried to write the part, so it may have a file.
 	offered bool
 	statefile.Tracked
+}
+
+// memory returns the length of the records that p has in memory.
+func (p *sealedPart) memory() uint64 {
+	if p.blocks != nil {
+		return p.Bytes
+	}
+	return uint64(len(p.file))
 }
 
 // openBlock is a block of the open part. Its data only grows, so readers may keep a prefix.

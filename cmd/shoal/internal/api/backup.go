@@ -25,8 +25,8 @@ type Backups interface {
 	// Slots returns the shard of each slot, for sessions and for retained messages, nil if the node
 	// does not know its cluster yet.
 	Slots(ctx context.Context) (slots, retained []uint32)
-	// TakesPackedTails reports whether a part may have a shoalpb.PackedTail.
-	TakesPackedTails() bool
+	// TakesFiles reports whether a part may have a shoalpb.LoadFile.
+	TakesFiles() bool
 	// Now returns the time by the clocks of most nodes.
 	Now(context.Context) time.Time
 	// AwaitsRestore reports whether the node keeps clients out until a backup is restored.
@@ -58,8 +58,8 @@ func restore(r *request, p types.Restore) (done types.Restored, err error) {
 	if err := r.decodePart("part", p.Part, load); err != nil {
 		return done, err
 	}
-	if load.PackedTail != nil && !list.PackedTails { // a replica on an older node would stop
-		return done, &Refusal{http.StatusConflict, "part: is packed, which needs all nodes upgraded"}
+	if load.File != nil && !list.Files { // a replica on an older node would stop
+		return done, &Refusal{http.StatusConflict, "part: has a file of a long queue or history, which needs all nodes upgraded"}
 	}
 	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {
@@ -98,7 +98,7 @@ func readSlots(r *request) (types.Slots, error) {
 	if list == nil {
 		return types.Slots{}, errors.New("this node does not know its cluster yet")
 	}
-	return types.Slots{Slots: list, Retained: retained, PackedTails: r.backend.Backups.TakesPackedTails()}, nil
+	return types.Slots{Slots: list, Retained: retained, Files: r.backend.Backups.TakesFiles()}, nil
 }
 
 // takeBackup writes a backup to w.

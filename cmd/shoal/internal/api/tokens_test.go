@@ -103,7 +103,7 @@ type noBackups struct{}
 func (noBackups) Take(context.Context, io.Writer) (*shoalpb.BackupCounts, error) { return nil, nil }
 func (noBackups) Slots(context.Context) (slots, retained []uint32)               { return []uint32{1}, []uint32{1} }
 func (noBackups) Now(context.Context) time.Time                                  { return time.Now() }
-func (noBackups) TakesPackedTails() bool                                         { return false }
+func (noBackups) TakesFiles() bool                                               { return false }
 func (noBackups) AwaitsRestore() bool                                            { return false }
 func (noBackups) TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error) {
 	return nil, nil

@@ -39,7 +39,7 @@ func TestBackupHoldsItsFiles(t *testing.T) {
 		expectReadings(t, p, "app", 0, 500)
 		time.Sleep(untilCheckpoint)
 		var file bytes.Buffer
-		if c, err := backup.Read(io.TeeReader(r, &file)); err != nil || c.Head.Format != 2 || c.Counts.Queued != 500 || c.Bytes > 500*30 {
+		if c, err := backup.Read(io.TeeReader(r, &file)); err != nil || c.Head.Format != 2 || c.Counts.Queued != 500 || !c.HasFiles() {
 			t.Fatalf("backup: %+v, %v", c, err)
 		}
 		eventually(t, "the files are removed", func() bool { return len(partFiles(p)) == 0 })

@@ -62,8 +62,8 @@ func Load(l *shoalpb.Load) error {
 	if err := stream.CheckKnown(l); err != nil {
 		return fmt.Errorf("%w: %w", ErrUnknownField, err)
 	}
-	if l.PackedTail != nil {
-		return fmt.Errorf("a tail is not unpacked: %w", ErrValue)
+	if err := checkLoadFile(l.File); err != nil {
+		return err
 	}
 	for _, m := range l.Messages {
 		if err := errors.Join(checkNumber(m.Number), checkMessage(m.Message)); err != nil {

@@ -50,9 +50,10 @@ func Erase(c *shoalpb.Erase) error {
 	return checkRecords(c.Part.GetRecords())
 }
 
-func checkRecords(data []byte) error {
-	return spool.Scan(data, func(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) })
-}
+func checkRecords(data []byte) error { return spool.Scan(data, Record) }
+
+// Record returns an error if a record of a spool is invalid.
+func Record(r *spool.Record) error { return checkRecord(uint32(r.Flag&^queue.Denied), r.Message) }
 
 func checkRecord(flag uint32, m *shoalpb.Message) error {
 	if qos := flag &^ uint32(queue.Retain|queue.ManyIDs|queue.Value); qos > 2 {
@@ -68,8 +69,23 @@ func checkLoadTail(t *shoalpb.LoadTail) error {
 			return err
 		}
 	}
-	if isHistory(t.Client) {
-		return checkNumber(t.Offset)
+	return checkLoadedSpool(t.Client, t.Offset)
+}
+
+// checkLoadFile accepts nil. The leader has checked the records.
+func checkLoadFile(f *shoalpb.LoadFile) error {
+	if f == nil {
+		return nil
 	}
-	return checkClient(t.Client)
+	if f.Summary.GetRecords() == 0 {
+		return fmt.Errorf("a file has no summary: %w", ErrValue)
+	}
+	return errors.Join(checkLoadedSpool(f.Client, f.Offset), checkNumber(f.Summary.Records), checkNumber(f.Summary.Bytes), checkNumber(f.Summary.Size))
+}
+
+func checkLoadedSpool(client string, offset uint64) error {
+	if isHistory(client) {
+		return checkNumber(offset)
+	}
+	return checkClient(client)
 }

@@ -36,6 +36,6 @@ type Slots struct {
 	WallMs int64 `json:"wall_ms,omitempty"`
 	// Awaited says whether the node awaits a restore.
 	Awaited bool `json:"awaited,omitempty"`
-	// PackedTails says whether a part may have the compressed blocks of the backup.
-	PackedTails bool `json:"packed_tails,omitempty"`
+	// Files says whether a part may have a file of a long queue or history.
+	Files bool `json:"files,omitempty"`
 }

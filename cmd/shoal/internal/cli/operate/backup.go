@@ -139,13 +139,16 @@ What clients notice:
 		if _, _, err := look(cmd.Context()); err != nil {
 			return err
 		}
+		if c.HasFiles() && !slots.Files {
+			return errors.New("this backup needs a cluster whose nodes all run this release. Nothing was restored: upgrade them, and try again")
+		}
 		if c.HasTenants() { // an older node would take their users for the operator's
 			if err := a.call(cmd.Context(), "restore tenants", http.MethodGet, "/api/v1/tenants?limit=1", nil, new(struct{})); err != nil {
 				return err
 			}
 		}
 		r := &backup.Restore{File: file, Contents: c, Slots: slots.Slots, Retained: slots.Retained, Look: look, Load: a.loadPart, LoadUsers: a.loadUsers, Progress: func(text string) { fmt.Fprintln(out, "restoring:", text) }}
-		r.Replaces, r.PacksTails = slots.Awaited, slots.PackedTails
+		r.Replaces = slots.Awaited
 		r.BacklogProgress = newMeter(out).backlog("restoring")
 		if slots.WallMs != 0 {
 			r.Now = time.UnixMilli(slots.WallMs)

@@ -97,6 +97,23 @@ func (st *Store) LoadRecord(h Handle, r spool.Record) {
 	st.listUnknown(h)
 }
 
+// LoadFile adds a restored part to a tail, which it starts if there is none.
+func (st *Store) LoadFile(h Handle, p spool.Part, marks []*shoalpb.FileMark, file []byte) {
+	t := h.tail()
+	if t == nil {
+		t = st.startTail(h)
+	}
+	st.touch(h)
+	for _, m := range marks {
+		t.mark(m.IsQos0, m.Share, t.spool.End()+m.End)
+	}
+	t.spool.AddFile(p, file)
+	st.changes.DiskUseRose = true
+	st.changes.Enqueued += p.Len()
+	st.countRecords(t)
+	st.listUnknown(h)
+}
+
 // Resume completes a queue whose entries come from a backup: see queue.Queue.Resume.
 func (st *Store) Resume(h Handle, next, sentHi uint64, limits *shoalpb.QueueLimits) {
 	st.SetLimits(h, limits)

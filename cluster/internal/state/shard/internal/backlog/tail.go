@@ -170,7 +170,7 @@ func (st *Store) appendRecord(h Handle, r spool.Record) {
 	if st.touch(h); h.mayPurge(r.Flag) {
 		t.marks.DeniedBytes += t.spool.Bytes() - before
 	}
-	t.mark(&r)
+	t.mark(r.Flag.QoS() == 0, r.From.ShareName(), t.spool.End())
 	if t.spool.OpenBytes() >= st.tails.sizes.partBytes {
 		t.spool.Seal()
 		st.changes.DiskUseRose = true

@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/topic"
-	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -17,17 +16,15 @@ const (
 	anyShare      = ""
 )
 
-// mark records the sort of the newest record. The caller has touched the session.
-func (t *tail) mark(r *spool.Record) {
-	end := t.spool.End()
-	if r.Flag.QoS() == 0 {
+// mark records the sort of the newest record, which lies before end. share is "" unless it is shared. The caller has touched the session.
+func (t *tail) mark(isQoS0 bool, share string, end uint64) {
+	if isQoS0 {
 		t.marks.Qos0End = end
 	}
-	if !r.From.IsShared() {
+	if share == "" {
 		t.marks.UnsharedEnd = end
 		return
 	}
-	share := r.From.ShareName()
 	mark := t.markOf(share)
 	if mark == nil && len(t.marks.Shares) >= MaxShareMarks {
 		share, mark = anyShare, t.markOf(anyShare)

@@ -699,7 +699,7 @@ export interface Slots {
   retained: number[];
   wall_ms?: number;
   awaited?: boolean;
-  packed_tails?: boolean;
+  files?: boolean;
 }
 export interface Register {
   topic: string;
