@@ -135,7 +135,7 @@ func showProgress(names io.Reader, r *report) {
 // binary returns where the test program of a job with one package is kept. Otherwise go test would link it again at each
 // run, and for most packages that takes longer than the tests.
 func (j job) binary() string {
-	return filepath.Join(outputDir, j.paths[0], fmt.Sprintf("race-%t.test", j.race))
+	return filepath.Join(outputDir, j.paths[0], fmt.Sprintf("race-%t-%d.test", j.race, j.piece))
 }
 
 func runJob(j job, r *report) error {

@@ -24,6 +24,9 @@ type job struct {
 	parallel  int  // how many tests of a package run at a time
 	slow      bool // may take half an hour or more
 	env       []string
+	// divides lets several jobs share a package of more than testsOfPiece tests. piece says which of them this is.
+	divides bool
+	piece   int
 }
 
 // name says which job it is in a report.
@@ -31,6 +34,9 @@ func (j job) name() string {
 	name := j.paths[0]
 	if len(j.paths) > 1 {
 		name = fmt.Sprint(len(j.paths), " packages")
+	}
+	if j.piece > 0 {
+		name += fmt.Sprint(", piece ", j.piece)
 	}
 	if j.race {
 		name += " -race"
@@ -124,6 +130,9 @@ func partOf(p *pkg, t test) string {
 // packagesAtOnce is for two cores: some tests wait for sockets or disks, so two share a core.
 const packagesAtOnce = 4
 
+// testsOfPiece keeps the job of a large package far from the time after which it counts as hanging.
+const testsOfPiece = 100
+
 // plan returns the stages of a size.
 func plan(size string, packages []*pkg) ([]stage, error) {
 	// The packages with the most tests take longest, and begin first.
@@ -177,7 +186,7 @@ func byClass(packages []*pkg, selected func(*pkg, test) bool, slow bool) []stage
 		return func(p *pkg, t test) bool { return classOf(p, t) == c && selected(p, t) }
 	}
 	return []stage{
-		{packagesAtOnce, slices.Concat(jobs(packages, of(plain), job{parallel: 8}), jobs(packages, of(raced), job{parallel: 4, race: true}))},
+		{packagesAtOnce, slices.Concat(jobs(packages, of(plain), job{parallel: 8, divides: true}), jobs(packages, of(raced), job{parallel: 4, race: true}))},
 		{1, jobs(packages, of(process), job{parallel: 6, slow: slow})},
 	}
 }
@@ -200,6 +209,12 @@ func jobs(packages []*pkg, selected func(*pkg, test) bool, model job) (list []jo
 		// Tests that the build tag race adds are not listed. They run with the unmarked ones.
 		switch withUnmarked := model.race && selected(p, test{}); {
 		case len(in) == 0 && !withUnmarked:
+			continue
+		case model.divides && len(in) > testsOfPiece:
+			for names := range slices.Chunk(in, testsOfPiece) {
+				j.run, j.piece = anyOf(names), j.piece+1
+				list = append(list, j)
+			}
 			continue
 		case len(out) == 0:
 		case withUnmarked || !model.race && len(out) < len(in):

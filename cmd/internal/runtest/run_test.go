@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -107,6 +108,20 @@ func TestFullRepeatsWhatShortMayLeaveOut(t *testing.T) {
 		"c/c_test.go": header + `func TestC(t *testing.T) {}`,
 	})
 	const want = "go test -parallel=8 -run . -skip '^(TestWhole)$' ./a\ngo test -parallel=8 -run . ./b\n"
+	var out strings.Builder
+	if err := run(&out, "full", nil, true); err != nil || out.String() != want {
+		t.Errorf("%v, runs\n%swant\n%s", err, &out, want)
+	}
+}
+
+func TestLargePackageIsDivided(t *testing.T) {
+	var names []string
+	for i := range testsOfPiece + 1 {
+		names = append(names, fmt.Sprint("Test", i))
+	}
+	inModule(t, map[string]string{"a/a_test.go": "//test:package norace\n\npackage p\nfunc TestMain(m *testing.M) { testing.Short() }\nfunc " +
+		strings.Join(names, "(t *testing.T) {}\nfunc ") + "(t *testing.T) {}"})
+	want := fmt.Sprintf("go test -parallel=8 -run '^(%s)$' ./a\ngo test -parallel=8 -run '^(%s)$' ./a\n", strings.Join(names[:testsOfPiece], "|"), names[testsOfPiece])
 	var out strings.Builder
 	if err := run(&out, "full", nil, true); err != nil || out.String() != want {
 		t.Errorf("%v, runs\n%swant\n%s", err, &out, want)
