@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -74,9 +75,11 @@ func (r *commandRun) publishSingly() {
 	r.call(plain+", beside a trace", plain, 1, func() { publish("nobody", readingsOfDevice*r.devices) })
 }
 
+// replay is the yardstick of connectors.
+const replay = "history replay plant --since=1d --to=reader"
+
 // deliver measures the ways by which the readings of the history reach an application or a target.
 func (r *commandRun) deliver() {
-	const replay = "history replay plant --since=1d --to=reader"
 	n, readings := r.c.nodes[0], readingsOfDevice*r.devices
 	got := new(readingTally)
 	reader := r.c.read(r.t, "reader", sensorFilter, got)
@@ -90,22 +93,54 @@ func (r *commandRun) deliver() {
 		posted.Add(int64(bytes.Count(body, []byte("plant/data/"))))
 	}))
 	defer server.Close()
-	db := startDatabase(r.t)
-	for _, target := range [][]string{{"http", "--http=" + server.URL, "--set=http.batch=500"}, {"postgres", "--postgres=" + db.url, "--table=readings"}} {
+	db, kafka := startDatabase(r.t), startKafkaSink(r.t)
+	for _, target := range [][]string{
+		{"http", "--http=" + server.URL, "--set=http.batch=500"},
+		{"postgres", "--postgres=" + db.url, "--table=readings"},
+		{"kafka", "--kafka=" + kafka.relay.Addr, "--set=kafka.topic=plant"},
+	} {
 		name := target[0]
 		r.call("a connector writes the history: "+name, replay, 1, func() {
 			n.shoal(append([]string{"connector", "add", name, "--topic=" + sensorFilter, "--set=history=plant", "--set=start=-1d"}, target[1:]...)...)
-			within(r.t, 10*patience, "the connector "+name, func() error {
-				time.Sleep(50 * time.Millisecond)
-				if s := n.awaitConnector(name, "it runs", isRunning); s.Queued > 0 {
-					return fmt.Errorf("%d of %d are left", s.Queued, readings)
-				}
-				return nil
-			})
+			r.awaitDrained(name)
 		})
 		n.shoal("connector", "remove", name)
 	}
-	if rows := len(db.payloads("readings")); rows != readings || posted.Load() != int64(readings) {
-		r.t.Errorf("of %d readings, the table has %d and the server %d", readings, rows, posted.Load())
+	if rows, records := len(db.payloads("readings")), len(kafka.read()); rows != readings || records != readings || posted.Load() != int64(readings) {
+		r.t.Errorf("of %d readings, the table has %d, Kafka %d and the server %d", readings, rows, records, posted.Load())
 	}
+}
+
+// bridge measures a bridge that sends its backlog to Mosquitto, which has a subscriber.
+func (r *commandRun) bridge() {
+	n, readings, got := r.c.nodes[0], readingsOfDevice*r.devices, new(readingTally)
+	mosquitto, _ := startStoringMosquitto(r.t, "")
+	o := r.c.options("cloud")
+	o.Servers, o.Subscribe.Subscriptions = []string{mosquitto}, []packet.Subscription{{Filter: "cloud", QoS: 1}}
+	o.Message = func(p *packet.Publish) bool { got.count(p.Payload); return true }
+	defer openClient(r.t, o).Close()
+	n.shoal("connector", "add", "cloud", "--set=mqtt.url=mqtt://"+mosquitto, "--set=mqtt.out=[{topic: cloud, qos: 1}]")
+	n.shoal("connector", "pause", "cloud")
+	c, random := openClient(r.t, r.c.options("gateway")), rand.New(rand.NewPCG(1, 1))
+	defer c.Close()
+	for i := range readings {
+		must(r.t, c.Publish(r.t.Context(), &packet.Publish{Topic: []byte("cloud"), QoS: 1, Payload: reading(random, i)}))
+	}
+	must(r.t, c.Settle(r.t.Context()))
+	r.call("a bridge sends its backlog to Mosquitto", replay, 1, func() {
+		n.shoal("connector", "resume", "cloud")
+		r.awaitDrained("cloud")
+	})
+	got.await(r.t, "the bridge", readings)
+	n.shoal("connector", "remove", "cloud")
+}
+
+func (r *commandRun) awaitDrained(connector string) {
+	within(r.t, 10*patience, "the connector "+connector, func() error {
+		time.Sleep(50 * time.Millisecond)
+		if s := r.c.nodes[0].awaitConnector(connector, "it runs", isRunning); s.Queued > 0 {
+			return fmt.Errorf("%d messages are left", s.Queued)
+		}
+		return nil
+	})
 }

@@ -35,6 +35,8 @@ func BenchmarkMeasureCommands(b *testing.B) {
 			r.copy()
 			r.publishSingly()
 			r.deliver()
+			r.bridge()
+			r.manageTenants()
 			r.delete()
 			if !b.Failed() {
 				runs = append(runs, r)
@@ -316,6 +318,24 @@ func (r *commandRun) copy() {
 	r.run(process{job: "restore plant.backup", yardstick: plain, args: []string{program, "restore", filepath.Join(source.dir, "plant.backup"), "--http-addr=" + r.c.nodes[0].http}})
 	r.c.kill(r.c.nodes...)
 	r.c = source
+}
+
+// manageTenants adds a tenant for each hundred devices. The first one has a user for each tenth device.
+func (r *commandRun) manageTenants() {
+	tenants, table := r.devices/100, []byte("user\n")
+	definitions := []byte("users: [{table: tenant.csv, tenant: t-0}]\ntenants:\n")
+	for i := range tenants {
+		definitions = fmt.Appendf(definitions, "- {name: t-%d, max-connections: 200}\n", i)
+	}
+	for i := range r.devices / 10 {
+		table = fmt.Appendf(table, "customer-%d\n", i)
+	}
+	must(r.t, os.WriteFile(filepath.Join(r.c.dir, "tenant.csv"), table, 0o600))
+	must(r.t, os.WriteFile(filepath.Join(r.c.dir, "tenants.yaml"), definitions, 0o600))
+	r.shoal("apply tenants.yaml", 0)
+	r.shoal("tenant list", tenants)
+	r.shoal("tenant show t-0", 1)
+	r.shoal("tenant remove t-0 --force", 0)
 }
 
 func (r *commandRun) delete() {

@@ -32,7 +32,7 @@ func cutConnections(r *targettest.Relay) {
 }
 
 // startStoringMosquitto starts a Mosquitto that keeps its sessions when restart stops and starts it.
-func startStoringMosquitto(t *testing.T, settings string) (addr string, restart func()) {
+func startStoringMosquitto(t testing.TB, settings string) (addr string, restart func()) {
 	dir, addr := t.TempDir(), unusedAddr(t)
 	_, port, _ := strings.Cut(addr, ":")
 	file := filepath.Join(dir, "mosquitto.conf")
