@@ -3,6 +3,7 @@ package e2e
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"net"
 	"net/http"
@@ -22,30 +23,34 @@ import (
 
 // BenchmarkMeasureCommands runs the commands that handle many things, and each route that reads, on three nodes with a tenth of
 // SHOAL_DEVICES and on three with all of them. It prints the table of docs/benchmarks.md.
+//
+// The two clusters take turns after each job, because the machine's speed may change within minutes.
 func BenchmarkMeasureCommands(b *testing.B) {
 	devices := numberFromEnv(b, "SHOAL_DEVICES", 50_000)
-	var runs []*commandRun
-	for _, count := range []int{devices / 10, devices} {
-		b.Run(fmt.Sprint(count), func(b *testing.B) {
-			r := newCommandRun(b, count)
-			r.fill()
-			r.read()
-			r.askRoutes()
-			r.openConsole()
-			r.copy()
-			r.publishSingly()
-			r.deliver()
-			r.bridge()
-			r.manageTenants()
-			r.delete()
-			if !b.Failed() {
-				runs = append(runs, r)
-			}
-		})
+	few, many := newCommandRun(b, devices/10), newCommandRun(b, devices)
+	nextOfFew, stop := iter.Pull(func(yield func(struct{}) bool) {
+		few.afterJob = func() { yield(struct{}{}) }
+		few.runAll()
+	})
+	nextOfFew()
+	many.afterJob = func() { nextOfFew() }
+	many.runAll()
+	if stop(); !b.Failed() {
+		printCosts(few, many)
 	}
-	if len(runs) == 2 {
-		printCosts(runs[0], runs[1])
-	}
+}
+
+func (r *commandRun) runAll() {
+	r.fill()
+	r.read()
+	r.askRoutes()
+	r.openConsole()
+	r.copy()
+	r.publishSingly()
+	r.deliver()
+	r.bridge()
+	r.manageTenants()
+	r.delete()
 }
 
 // BenchmarkMeasureBackup copies SHOAL_MESSAGES readings of 200 bytes from three nodes to three others. Half are in a history, and half in a queue.
@@ -72,11 +77,12 @@ type commandRun struct {
 	command atomic.Int64 // the process of the job that runs, or 0
 	// tlsAddr is a listener of the first node, and ca the file that vouches for it.
 	tlsAddr, ca string
+	afterJob    func()
 }
 
 func newCommandRun(t testing.TB, devices int) *commandRun {
 	ca, cert, key := authority(t, t.TempDir(), time.Now().Add(time.Hour))
-	r := &commandRun{t: t, c: newCluster(t, 3, 6), devices: devices, costs: map[string]jobCost{}, tlsAddr: unusedAddr(t), ca: ca}
+	r := &commandRun{t: t, c: newCluster(t, 3, 6), devices: devices, costs: map[string]jobCost{}, tlsAddr: unusedAddr(t), ca: ca, afterJob: func() {}}
 	n := r.c.nodes[0]
 	n.flags = append(n.flags, "--mqtts-addr="+r.tlsAddr, "--tls-cert="+cert, "--tls-key="+key)
 	r.c.serve().awaitPreferredLeaders()
@@ -140,6 +146,7 @@ func (r *commandRun) measure(job, yardstick string, calls int, call func() *os.P
 	cost.took, cost.cpu = took[calls/2], cpu[calls/2]
 	stop()
 	r.jobs, r.costs[job] = append(r.jobs, job), cost
+	r.afterJob()
 }
 
 // A process is a job that runs a program. It must succeed, and print at least so many lines.
