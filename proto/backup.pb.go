@@ -371,7 +371,8 @@ type BackupShardEnd struct {
 	Shard  uint32                 `protobuf:"varint,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Counts *BackupCounts          `protobuf:"bytes,2,opt,name=counts,proto3" json:"counts,omitempty"`
 	// heard has the last entry of each other shard's outbox that the copy contains.
-	Heard         []*LoadSent `protobuf:"bytes,3,rep,name=heard,proto3" json:"heard,omitempty"`
+	Heard         []*LoadSent   `protobuf:"bytes,3,rep,name=heard,proto3" json:"heard,omitempty"`
+	Holes         []*BackupHole `protobuf:"bytes,4,rep,name=holes,proto3" json:"holes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +428,75 @@ func (x *BackupShardEnd) GetHeard() []*LoadSent {
 	return nil
 }
 
+func (x *BackupShardEnd) GetHoles() []*BackupHole {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
+// BackupHole stands for the messages of a history that the backup lacks, because no replica could read their files.
+type BackupHole struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	History  string                 `protobuf:"bytes,1,opt,name=history,proto3" json:"history,omitempty"`
+	Messages uint64                 `protobuf:"varint,2,opt,name=messages,proto3" json:"messages,omitempty"`
+	// period reaches from the first of them to the last.
+	Period        *HistoryPeriod `protobuf:"bytes,3,opt,name=period,proto3" json:"period,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupHole) Reset() {
+	*x = BackupHole{}
+	mi := &file_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupHole) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupHole) ProtoMessage() {}
+
+func (x *BackupHole) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupHole.ProtoReflect.Descriptor instead.
+func (*BackupHole) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *BackupHole) GetHistory() string {
+	if x != nil {
+		return x.History
+	}
+	return ""
+}
+
+func (x *BackupHole) GetMessages() uint64 {
+	if x != nil {
+		return x.Messages
+	}
+	return 0
+}
+
+func (x *BackupHole) GetPeriod() *HistoryPeriod {
+	if x != nil {
+		return x.Period
+	}
+	return nil
+}
+
 // BackupEnd is the last block.
 type BackupEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -437,7 +507,7 @@ type BackupEnd struct {
 
 func (x *BackupEnd) Reset() {
 	*x = BackupEnd{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -449,7 +519,7 @@ func (x *BackupEnd) String() string {
 func (*BackupEnd) ProtoMessage() {}
 
 func (x *BackupEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -462,7 +532,7 @@ func (x *BackupEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupEnd.ProtoReflect.Descriptor instead.
 func (*BackupEnd) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *BackupEnd) GetCounts() *BackupCounts {
@@ -494,7 +564,7 @@ type BackupCounts struct {
 
 func (x *BackupCounts) Reset() {
 	*x = BackupCounts{}
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +576,7 @@ func (x *BackupCounts) String() string {
 func (*BackupCounts) ProtoMessage() {}
 
 func (x *BackupCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +589,7 @@ func (x *BackupCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupCounts.ProtoReflect.Descriptor instead.
 func (*BackupCounts) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{6}
+	return file_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *BackupCounts) GetSessions() uint64 {
@@ -610,7 +680,7 @@ var File_backup_proto protoreflect.FileDescriptor
 
 const file_backup_proto_rawDesc = "" +
 	"\n" +
-	"\fbackup.proto\x12\bshoal.v1\x1a\fstream.proto\x1a\vusers.proto\"\xe5\x02\n" +
+	"\fbackup.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\fstream.proto\x1a\vusers.proto\"\xe5\x02\n" +
 	"\vBackupBlock\x12(\n" +
 	"\x04head\x18\x01 \x01(\v2\x14.shoal.v1.BackupHeadR\x04head\x12+\n" +
 	"\x05shard\x18\x02 \x01(\v2\x15.shoal.v1.BackupShardR\x05shard\x12\"\n" +
@@ -640,11 +710,17 @@ const file_backup_proto_rawDesc = "" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12\x13\n" +
 	"\x05at_ms\x18\x04 \x01(\x03R\x04atMs\x12\x18\n" +
 	"\abacklog\x18\x05 \x01(\x04R\abacklog\x12\x1c\n" +
-	"\thistories\x18\x06 \x01(\rR\thistories\"\x80\x01\n" +
+	"\thistories\x18\x06 \x01(\rR\thistories\"\xac\x01\n" +
 	"\x0eBackupShardEnd\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12.\n" +
 	"\x06counts\x18\x02 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\x12(\n" +
-	"\x05heard\x18\x03 \x03(\v2\x12.shoal.v1.LoadSentR\x05heard\";\n" +
+	"\x05heard\x18\x03 \x03(\v2\x12.shoal.v1.LoadSentR\x05heard\x12*\n" +
+	"\x05holes\x18\x04 \x03(\v2\x14.shoal.v1.BackupHoleR\x05holes\"s\n" +
+	"\n" +
+	"BackupHole\x12\x18\n" +
+	"\ahistory\x18\x01 \x01(\tR\ahistory\x12\x1a\n" +
+	"\bmessages\x18\x02 \x01(\x04R\bmessages\x12/\n" +
+	"\x06period\x18\x03 \x01(\v2\x17.shoal.v1.HistoryPeriodR\x06period\";\n" +
 	"\tBackupEnd\x12.\n" +
 	"\x06counts\x18\x01 \x01(\v2\x16.shoal.v1.BackupCountsR\x06counts\"\xe3\x02\n" +
 	"\fBackupCounts\x12\x1a\n" +
@@ -674,37 +750,41 @@ func file_backup_proto_rawDescGZIP() []byte {
 	return file_backup_proto_rawDescData
 }
 
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_backup_proto_goTypes = []any{
 	(*BackupBlock)(nil),    // 0: shoal.v1.BackupBlock
 	(*BackupTail)(nil),     // 1: shoal.v1.BackupTail
 	(*BackupHead)(nil),     // 2: shoal.v1.BackupHead
 	(*BackupShard)(nil),    // 3: shoal.v1.BackupShard
 	(*BackupShardEnd)(nil), // 4: shoal.v1.BackupShardEnd
-	(*BackupEnd)(nil),      // 5: shoal.v1.BackupEnd
-	(*BackupCounts)(nil),   // 6: shoal.v1.BackupCounts
-	(*Load)(nil),           // 7: shoal.v1.Load
-	(*BackupUsers)(nil),    // 8: shoal.v1.BackupUsers
-	(*LoadFile)(nil),       // 9: shoal.v1.LoadFile
-	(*LoadSent)(nil),       // 10: shoal.v1.LoadSent
+	(*BackupHole)(nil),     // 5: shoal.v1.BackupHole
+	(*BackupEnd)(nil),      // 6: shoal.v1.BackupEnd
+	(*BackupCounts)(nil),   // 7: shoal.v1.BackupCounts
+	(*Load)(nil),           // 8: shoal.v1.Load
+	(*BackupUsers)(nil),    // 9: shoal.v1.BackupUsers
+	(*LoadFile)(nil),       // 10: shoal.v1.LoadFile
+	(*LoadSent)(nil),       // 11: shoal.v1.LoadSent
+	(*HistoryPeriod)(nil),  // 12: shoal.v1.HistoryPeriod
 }
 var file_backup_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.BackupBlock.head:type_name -> shoal.v1.BackupHead
 	3,  // 1: shoal.v1.BackupBlock.shard:type_name -> shoal.v1.BackupShard
-	7,  // 2: shoal.v1.BackupBlock.rows:type_name -> shoal.v1.Load
+	8,  // 2: shoal.v1.BackupBlock.rows:type_name -> shoal.v1.Load
 	4,  // 3: shoal.v1.BackupBlock.shard_end:type_name -> shoal.v1.BackupShardEnd
-	5,  // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
-	8,  // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
+	6,  // 4: shoal.v1.BackupBlock.end:type_name -> shoal.v1.BackupEnd
+	9,  // 5: shoal.v1.BackupBlock.users:type_name -> shoal.v1.BackupUsers
 	1,  // 6: shoal.v1.BackupBlock.tail:type_name -> shoal.v1.BackupTail
-	9,  // 7: shoal.v1.BackupBlock.file:type_name -> shoal.v1.LoadFile
-	6,  // 8: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
-	10, // 9: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
-	6,  // 10: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
-	11, // [11:11] is the sub-list for method output_type
-	11, // [11:11] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	10, // 7: shoal.v1.BackupBlock.file:type_name -> shoal.v1.LoadFile
+	7,  // 8: shoal.v1.BackupShardEnd.counts:type_name -> shoal.v1.BackupCounts
+	11, // 9: shoal.v1.BackupShardEnd.heard:type_name -> shoal.v1.LoadSent
+	5,  // 10: shoal.v1.BackupShardEnd.holes:type_name -> shoal.v1.BackupHole
+	12, // 11: shoal.v1.BackupHole.period:type_name -> shoal.v1.HistoryPeriod
+	7,  // 12: shoal.v1.BackupEnd.counts:type_name -> shoal.v1.BackupCounts
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -712,6 +792,7 @@ func file_backup_proto_init() {
 	if File_backup_proto != nil {
 		return
 	}
+	file_history_proto_init()
 	file_stream_proto_init()
 	file_users_proto_init()
 	type x struct{}
@@ -720,7 +801,7 @@ func file_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

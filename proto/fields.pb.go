@@ -42,331 +42,6 @@ func (m *AbsenceNames) findUnknown() string {
 	return ""
 }
 
-func (m *Birth) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Birth"
-	}
-	for _, x := range m.Members {
-		if name := x.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *SetReplicas) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "SetReplicas"
-	}
-	return ""
-}
-
-func (m *NodeDisk) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "NodeDisk"
-	}
-	return ""
-}
-
-func (m *NodeUp) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "NodeUp"
-	}
-	if m.Node != nil {
-		if name := m.Node.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *NodeInfo) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "NodeInfo"
-	}
-	return ""
-}
-
-func (m *Place) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Place"
-	}
-	return ""
-}
-
-func (m *SetNode) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "SetNode"
-	}
-	return ""
-}
-
-func (m *Ban) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Ban"
-	}
-	return ""
-}
-
-func (m *SetBan) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "SetBan"
-	}
-	if m.Ban != nil {
-		if name := m.Ban.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *RemoveNode) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "RemoveNode"
-	}
-	return ""
-}
-
-func (m *AddShards) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "AddShards"
-	}
-	return ""
-}
-
-func (m *Transfer) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Transfer"
-	}
-	return ""
-}
-
-func (m *NodeDown) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "NodeDown"
-	}
-	return ""
-}
-
-func (m *RaiseVersion) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "RaiseVersion"
-	}
-	return ""
-}
-
-func (m *Recover) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Recover"
-	}
-	if m.Server != nil {
-		if name := m.Server.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *Erasure) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Erasure"
-	}
-	return ""
-}
-
-func (m *Erase) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "Erase"
-	}
-	for _, x := range m.Retained {
-		if name := x.findUnknown(); name != "" {
-			return name
-		}
-	}
-	for _, x := range m.Queues {
-		if name := x.findUnknown(); name != "" {
-			return name
-		}
-	}
-	if m.Part != nil {
-		if name := m.Part.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *ErasedValue) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "ErasedValue"
-	}
-	return ""
-}
-
-func (m *ErasedEntries) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "ErasedEntries"
-	}
-	return ""
-}
-
-func (m *ErasedPart) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "ErasedPart"
-	}
-	return ""
-}
-
-func (m *EraseRequest) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "EraseRequest"
-	}
-	if m.Erasure != nil {
-		if name := m.Erasure.findUnknown(); name != "" {
-			return name
-		}
-	}
-	if m.Cursor != nil {
-		if name := m.Cursor.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *EraseCursor) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "EraseCursor"
-	}
-	return ""
-}
-
-func (m *EraseReply) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "EraseReply"
-	}
-	if m.Next != nil {
-		if name := m.Next.findUnknown(); name != "" {
-			return name
-		}
-	}
-	if m.Found != nil {
-		if name := m.Found.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *EraseCounts) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "EraseCounts"
-	}
-	for _, x := range m.Histories {
-		if name := x.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
-func (m *HistoryCount) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "HistoryCount"
-	}
-	return ""
-}
-
-func (m *EraseProgress) findUnknown() string {
-	if m == nil {
-		return ""
-	}
-	if len(m.unknownFields) > 0 {
-		return "EraseProgress"
-	}
-	if m.Cursor != nil {
-		if name := m.Cursor.findUnknown(); name != "" {
-			return name
-		}
-	}
-	return ""
-}
-
 func (m *Message) findUnknown() string {
 	if m == nil {
 		return ""
@@ -908,6 +583,331 @@ func (m *HistorySource) findUnknown() string {
 	}
 	if len(m.unknownFields) > 0 {
 		return "HistorySource"
+	}
+	return ""
+}
+
+func (m *Birth) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Birth"
+	}
+	for _, x := range m.Members {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *SetReplicas) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "SetReplicas"
+	}
+	return ""
+}
+
+func (m *NodeDisk) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "NodeDisk"
+	}
+	return ""
+}
+
+func (m *NodeUp) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "NodeUp"
+	}
+	if m.Node != nil {
+		if name := m.Node.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *NodeInfo) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "NodeInfo"
+	}
+	return ""
+}
+
+func (m *Place) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Place"
+	}
+	return ""
+}
+
+func (m *SetNode) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "SetNode"
+	}
+	return ""
+}
+
+func (m *Ban) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Ban"
+	}
+	return ""
+}
+
+func (m *SetBan) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "SetBan"
+	}
+	if m.Ban != nil {
+		if name := m.Ban.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *RemoveNode) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RemoveNode"
+	}
+	return ""
+}
+
+func (m *AddShards) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "AddShards"
+	}
+	return ""
+}
+
+func (m *Transfer) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Transfer"
+	}
+	return ""
+}
+
+func (m *NodeDown) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "NodeDown"
+	}
+	return ""
+}
+
+func (m *RaiseVersion) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "RaiseVersion"
+	}
+	return ""
+}
+
+func (m *Recover) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Recover"
+	}
+	if m.Server != nil {
+		if name := m.Server.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *Erasure) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Erasure"
+	}
+	return ""
+}
+
+func (m *Erase) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "Erase"
+	}
+	for _, x := range m.Retained {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Queues {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Part != nil {
+		if name := m.Part.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ErasedValue) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedValue"
+	}
+	return ""
+}
+
+func (m *ErasedEntries) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedEntries"
+	}
+	return ""
+}
+
+func (m *ErasedPart) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ErasedPart"
+	}
+	return ""
+}
+
+func (m *EraseRequest) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseRequest"
+	}
+	if m.Erasure != nil {
+		if name := m.Erasure.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *EraseCursor) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseCursor"
+	}
+	return ""
+}
+
+func (m *EraseReply) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseReply"
+	}
+	if m.Next != nil {
+		if name := m.Next.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Found != nil {
+		if name := m.Found.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *EraseCounts) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseCounts"
+	}
+	for _, x := range m.Histories {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *HistoryCount) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "HistoryCount"
+	}
+	return ""
+}
+
+func (m *EraseProgress) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "EraseProgress"
+	}
+	if m.Cursor != nil {
+		if name := m.Cursor.findUnknown(); name != "" {
+			return name
+		}
 	}
 	return ""
 }
@@ -3154,6 +3154,26 @@ func (m *BackupShardEnd) findUnknown() string {
 	}
 	for _, x := range m.Heard {
 		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.Holes {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *BackupHole) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "BackupHole"
+	}
+	if m.Period != nil {
+		if name := m.Period.findUnknown(); name != "" {
 			return name
 		}
 	}

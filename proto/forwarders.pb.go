@@ -12,58 +12,6 @@ func (m *AbsenceReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(
 
 func (m *AbsenceNames) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
-func (m *Birth) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *SetReplicas) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *NodeDisk) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *NodeUp) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *NodeInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Place) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *SetNode) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Ban) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *SetBan) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *RemoveNode) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *AddShards) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Transfer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *NodeDown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *RaiseVersion) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Recover) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Erasure) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *Erase) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *ErasedValue) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *ErasedEntries) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *ErasedPart) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *EraseRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *EraseCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *EraseReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *EraseCounts) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *HistoryCount) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
-func (m *EraseProgress) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
-
 func (m *HistoryCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Subscription) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -127,6 +75,58 @@ func (m *HistoryInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 func (m *HistoryOutlook) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *HistorySource) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Birth) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *SetReplicas) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *NodeDisk) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *NodeUp) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *NodeInfo) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Place) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *SetNode) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Ban) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *SetBan) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *RemoveNode) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *AddShards) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Transfer) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *NodeDown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *RaiseVersion) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Recover) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Erasure) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *Erase) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ErasedValue) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ErasedEntries) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ErasedPart) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *EraseRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *EraseCursor) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *EraseReply) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *EraseCounts) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *HistoryCount) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *EraseProgress) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Room) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
@@ -349,6 +349,8 @@ func (m *BackupHead) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b)
 func (m *BackupShard) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupShardEnd) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *BackupHole) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *BackupEnd) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

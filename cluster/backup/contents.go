@@ -18,8 +18,8 @@ type Contents struct {
 	Shards []Shard // in the order of their numbers
 	Bytes  int64   // size of the file
 
-	// LeftOutMessages counts the messages that the histories had, and the backup lacks.
-	LeftOutMessages uint64
+	// These count the messages that the histories had, and the backup lacks: on request, and because no replica could read them.
+	LeftOutMessages, UnreadableMessages uint64
 	// WithoutSecrets names the stored connectors whose secrets the backup lacks. In one of release 0.4.0, these are all.
 	WithoutSecrets []string
 
@@ -147,7 +147,11 @@ func (c *Contents) collect(parts map[uint32]*Shard) error {
 		}
 		addCounts(sum, s.End.Counts)
 		c.Shards = append(c.Shards, *s)
-		c.LeftOutMessages += s.inHistories - min(s.inHistories, s.End.Counts.GetHistoryMessages())
+		known := s.End.Counts.GetHistoryMessages()
+		for _, h := range s.End.Holes {
+			known, c.UnreadableMessages = known+h.Messages, c.UnreadableMessages+h.Messages
+		}
+		c.LeftOutMessages += s.inHistories - min(s.inHistories, known)
 	}
 	if c.Counts == nil {
 		c.Counts = &shoalpb.BackupCounts{}

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -16,7 +17,8 @@ import (
 // This file writes histories into a backup: their definitions and their messages, or on request only those that persistent
 // readers have not read. Messages travel as those of tails do, one part at a time.
 
-// errLostPart is the error of rows for a part that no replica has. The readers of a history skip it, and so does a backup.
+// errLostPart is the error of rows for a part that no replica has. The readers of a history skip it, and so does a backup:
+// otherwise there would be none until retention has removed the part.
 var errLostPart = errors.New("no replica has the part")
 
 // joinReaders returns what stands for all of cursors.
@@ -138,7 +140,9 @@ func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 	v, w := x.spools[state.Spool], &historyWriter{to: x, from: state.RemovedEnd, run: run{client: history.Session(state.Definition.Name)}}
 	w.next, w.hasErased = w.from, state.Erased > 0
 	for _, p := range v.Parts {
-		if err := w.addPart(v.ID, p); err != nil && !errors.Is(err, errLostPart) {
+		if err := w.addPart(v.ID, p); errors.Is(err, errLostPart) {
+			x.noteHole(state.Definition.Name, p)
+		} else if err != nil {
 			return fmt.Errorf("history %s: %w", state.Definition.Name, err)
 		}
 	}
@@ -150,6 +154,25 @@ func (x *recorder) emitHistory(state *shoalpb.HistoryState) error {
 		})
 	}
 	return errors.Join(err, w.flush())
+}
+
+// noteHole notes that the backup lacks a part of a history.
+func (x *recorder) noteHole(name string, p *spool.Part) {
+	if n := len(x.end.Holes); n == 0 || x.end.Holes[n-1].History != name {
+		x.end.Holes = append(x.end.Holes, &shoalpb.BackupHole{History: name, Period: &shoalpb.HistoryPeriod{SinceUs: p.MinWallUs}})
+	}
+	h := x.end.Holes[len(x.end.Holes)-1]
+	h.Messages, h.Period.SinceUs, h.Period.UntilUs = h.Messages+p.Len(), min(h.Period.SinceUs, p.MinWallUs), max(h.Period.UntilUs, p.MaxWallUs+1)
+}
+
+// addHoles lets the answers of a restored history name the time that its backup lacks.
+func addHoles(state *shoalpb.HistoryState, holes []*shoalpb.BackupHole) {
+	for _, h := range holes {
+		if h.History == state.GetDefinition().GetName() && h.Period != nil {
+			state.Interruptions = append(state.Interruptions, h.Period)
+			slices.SortFunc(state.Interruptions, func(a, b *shoalpb.HistoryPeriod) int { return cmp.Compare(a.SinceUs, b.SinceUs) })
+		}
+	}
 }
 
 func (w *historyWriter) addPart(id uint64, p *spool.Part) error {

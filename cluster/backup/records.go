@@ -36,7 +36,8 @@ type recorder struct {
 	emit   func(*shoalpb.BackupBlock) error
 	clock  uint64 // the shard's clock at the time of the copy
 	epoch  shard.Epoch
-	counts *shoalpb.BackupCounts
+	end    *shoalpb.BackupShardEnd
+	counts *shoalpb.BackupCounts // those of end
 	load   *shoalpb.Load
 	size   int
 	// queued are the messages in queues.
@@ -80,12 +81,15 @@ func lastReceived(meta *shoalpb.ShardMeta) (list []*shoalpb.LoadSent, err error)
 }
 
 // emitRecords calls emit with all records of a shard, in the order in which they can be loaded. clock
-// is the shard's clock at the time of the copy. It may be later than that of the last entry.
-func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoalpb.CopyRequest, emit func(*shoalpb.BackupBlock) error) (*shoalpb.BackupCounts, error) {
-	x := &recorder{rows: r, emit: emit, source: s, clock: clock, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
+// is the shard's clock at the time of the copy. It may be later than that of the last entry. It returns the block that follows them.
+func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoalpb.CopyRequest, emit func(*shoalpb.BackupBlock) error) (*shoalpb.BackupShardEnd, error) {
+	x := &recorder{rows: r, emit: emit, source: s, counts: &shoalpb.BackupCounts{}, load: &shoalpb.Load{}, queued: numberSet{}, names: map[string]string{}, skippedSessions: map[string]bool{}}
 	var err error
-	x.request, x.epoch = req, epoch
 	if x.meta, err = readMeta(r); err != nil {
+		return nil, err
+	}
+	x.request, x.clock, x.epoch, x.end = req, max(clock, x.meta.ClockMs), epoch, &shoalpb.BackupShardEnd{Shard: req.Group, Counts: x.counts}
+	if x.end.Heard, err = lastReceived(x.meta); err != nil {
 		return nil, err
 	}
 	if x.spools, err = spool.Views(r.Scan); err != nil {
@@ -112,7 +116,7 @@ func (s *Source) emitRecords(r rows, clock uint64, epoch shard.Epoch, req *shoal
 	if err := x.flush(); err != nil {
 		return nil, err
 	}
-	return x.counts, x.emitTails()
+	return x.end, x.emitTails()
 }
 
 // addSize counts the size of a record that was added to x.load, and emits the block when it is full.

@@ -257,6 +257,7 @@ func (r *Restore) distribute(ctx context.Context, source uint32, l *shoalpb.Load
 	}
 	for _, h := range l.Histories {
 		h.KeepsDeclared = true
+		addHoles(h.State, r.Contents.Shards[source-1].End.Holes)
 		shard := r.shardOf(history.Session(h.State.GetDefinition().GetName()))
 		if err := r.add(ctx, shard, source, h.SizeVT(), func(to *shoalpb.Load) { to.Histories = append(to.Histories, h) }); err != nil {
 			return err

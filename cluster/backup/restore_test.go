@@ -122,17 +122,8 @@ func (list shards) backup(t testing.TB) []byte {
 	blocks := []*shoalpb.BackupBlock{{Head: &shoalpb.BackupHead{Format: Format, Id: "b", AtMs: time.Now().UnixMilli(), Shards: uint32(len(list))}}}
 	total := &shoalpb.BackupCounts{}
 	for _, s := range list {
-		rows := s.save()
-		meta, err := readMeta(rows)
-		if err != nil {
-			t.Fatal(err)
-		}
-		end := &shoalpb.BackupShardEnd{Shard: s.group}
 		blocks = append(blocks, &shoalpb.BackupBlock{Shard: &shoalpb.BackupShard{Shard: s.group}})
-		if end.Heard, err = lastReceived(meta); err != nil {
-			t.Fatal(err)
-		}
-		end.Counts, err = new(Source).emitRecords(rows, meta.ClockMs, 0, &shoalpb.CopyRequest{Histories: true}, func(b *shoalpb.BackupBlock) error {
+		end, err := new(Source).emitRecords(s.save(), 0, 0, &shoalpb.CopyRequest{Group: s.group, Histories: true}, func(b *shoalpb.BackupBlock) error {
 			blocks = append(blocks, b)
 			return nil
 		})

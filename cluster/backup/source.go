@@ -174,16 +174,8 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })() // send may wait for long
-	meta, err := readMeta(c)
-	if err != nil {
-		return err
-	}
-	end := &shoalpb.BackupShardEnd{Shard: req.Group}
-	if end.Heard, err = lastReceived(meta); err != nil {
-		return err
-	}
 	begun := time.Now()
-	end.Counts, err = s.emitRecords(mendedCopy{c, ctx, g}, max(clock, meta.ClockMs), shard.EpochOf(g.Clock().Now(), g.Clock().Wall().UnixMicro()), req, func(b *shoalpb.BackupBlock) error {
+	end, err := s.emitRecords(mendedCopy{c, ctx, g}, clock, shard.EpochOf(g.Clock().Now(), g.Clock().Wall().UnixMicro()), req, func(b *shoalpb.BackupBlock) error {
 		worked := time.Since(begun)
 		err := send(b)
 		task.Pause(ctx, worked) // work at most half of the time, so that clients come first

@@ -113,12 +113,12 @@ func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
 		i.FileBytes = g.State().SpoolUsage(i.State.Spool).DiskBytes
 		for _, p := range g.Parts.Status().Bad {
 			if p.Lost && p.Spool == i.State.Spool && p.From >= i.First {
-				i.Missing += p.To - p.From
 				var step shard.HistoryStep
 				g.Read(func(m *Machine) {
 					step, _ = m.SeekHistory(&shoalpb.HistoryCursor{Name: i.State.Definition.Name, Id: i.State.Id, Offset: p.From})
 				})
 				if step.Part.From <= p.From && p.From < step.Part.To { // retention may just have removed it
+					i.Missing += step.Part.Len()
 					i.Unreadable = append(i.Unreadable, &shoalpb.HistoryPeriod{SinceUs: step.Part.MinWallUs, UntilUs: step.Part.MaxWallUs + 1})
 				}
 			}

@@ -155,7 +155,7 @@ func (p *historyPage) handleBadFile(step *shard.HistoryStep, err error) error {
 	case !errors.Is(err, storage.ErrBadPart):
 		return err
 	case len(p.reply.Messages) == 0 && IsLost(p.shard.replica.Replica, step.Spool, c.Offset):
-		c.Offset, c.Missed = step.Part.To, c.Missed+step.Part.To-c.Offset
+		c.Offset, c.Missed = step.Part.To, c.Missed+min(step.Part.To-c.Offset, step.Part.Len())
 		return nil
 	}
 	return fmt.Errorf(`a file is not repaired yet, see "shoal health": %w`, err)

@@ -281,6 +281,9 @@ func (m *machine) Histories(name string) (list []*shoalpb.HistoryInfo) {
 		if h.spool.Len() > 0 {
 			i.FirstWallUs = h.spool.Front().MinWallUs
 		}
+		if m.sessions.loading != nil && h.state.ResumeAt != 0 { // any of its records may be yet to come
+			i.State.Interruptions = []*shoalpb.HistoryPeriod{{UntilUs: m.now.WallUs}}
+		}
 		list = append(list, i)
 	}
 	return list

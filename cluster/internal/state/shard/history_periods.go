@@ -54,7 +54,7 @@ func (m *machine) noteInterruption(h *history) {
 	}
 	since := h.state.LastWallUs + 1
 	list := append(h.state.Interruptions, &shoalpb.HistoryPeriod{SinceUs: since, UntilUs: max(m.now.WallUs, since+1)})
-	if len(list) > maxInterruptions {
+	for len(list) > maxInterruptions {
 		list[1].SinceUs, list[1].UntilUs = min(list[0].SinceUs, list[1].SinceUs), max(list[0].UntilUs, list[1].UntilUs)
 		list = list[1:]
 	}

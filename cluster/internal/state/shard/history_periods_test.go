@@ -51,7 +51,11 @@ func TestHistoryRemembersItsInterruptions(t *testing.T) {
 	f.wallUs = start + 3*hourUs
 	state := &shoalpb.HistoryState{Definition: definition("h", 0, 1<<20, "t"), Id: 7, LastWallUs: start}
 	for _, l := range []*shoalpb.Load{{}, {Source: 1, Histories: []*shoalpb.LoadHistory{{State: state}}}, {End: true, Done: true}} {
-		l.Backup = "b"
+		if l.Backup = "b"; l.End {
+			if all := f.info("h").State.Interruptions; len(all) != 1 || all[0].SinceUs != 0 || all[0].UntilUs < f.wallUs {
+				t.Errorf("during the restore it may lack %v, want all the past", all)
+			}
+		}
 		f.propose(&shoalpb.Proposal{Load: l})
 	}
 	recoverLater := func() {

@@ -137,7 +137,7 @@ func (g *gap) describe(name string) Gap {
 	}
 	switch g.reason {
 	case "removed":
-		x.Text = "has deleted its oldest messages"
+		x.Text = "no longer has its oldest messages"
 	case "restored":
 		x.Text = "was restored or recovered, and may have lost messages"
 	case "unreadable":

@@ -65,7 +65,7 @@ func TestPartOfAHistorySaysSo(t *testing.T) {
 			m.publish(1)
 			time.Sleep(2 * time.Second)
 		}
-		since = expectGap(t, p, "history h has deleted its oldest messages", "--since=1h")
+		since = expectGap(t, p, "history h no longer has its oldest messages", "--since=1h")
 		expectGap(t, p, "", "--since="+since)
 		expectStored(t, p, fmt.Sprint(historyStatus(p).RemovedForSize, "-150"), "--since="+since)
 		leaveSubscribed(p, "app", "t/#")

@@ -385,6 +385,7 @@ func TestHistoryFiles(t *testing.T) {
 		c, p := startHistory(t, 3)
 		newMeter(p, "t/a", 20).publish(300)
 		time.Sleep(untilCheckpoint)
+		file := backUpFiles(t, p)
 		from, to := firstOffset(partFiles(p)[5]), firstOffset(partFiles(p)[6])
 		for i, n := range c.Processes() {
 			must(os.WriteFile(partFiles(n)[i], []byte("damaged"), 0o600))
@@ -398,7 +399,19 @@ func TestHistoryFiles(t *testing.T) {
 		expectFailure(t, p, "may be incomplete", "history", "read", "h")
 		expectGap(t, p, "history h has a file that no replica can read")
 		expectOutput(t, p, "1, with 0 messages", "backup", "--histories=false", filepath.Join(t.TempDir(), "plain")) // a clean session is in no backup
-		expectOutput(t, p, fmt.Sprintf("1, with %d messages", 300-to+from), "backup", filepath.Join(t.TempDir(), "backup"))
+		for range 2 {
+			out, err := shoal(p, "backup", file)
+			if want := fmt.Sprintf("%d messages of histories, in files that no replica could read", to-from); err != nil || !strings.Contains(out, want) || strings.Contains(out, "--histories") {
+				t.Errorf("%v\n%s\nwant %q", err, out, want)
+			}
+		}
+		kept, _ := filepath.Glob(file + ".*")
+		if len(kept) != 1 {
+			t.Fatalf("%q are kept, want the last complete backup", kept)
+		}
+		expectOutput(t, p, "1, with 300 messages", "backup", "--check", kept[0])
+		stored := storedMessages(t, restoreTiny(t, kept[0]))
+		expectGap(t, restoreTiny(t, file), "may have lost messages", "--until="+stored[to].Time.Add(time.Millisecond).Format(time.RFC3339Nano))
 	})
 }
 

@@ -152,6 +152,9 @@ func TestAwaitRestore(t *testing.T) {
 					t.Fatalf("the node takes clients, or does not say why not: %v", err)
 				}
 				expectOutput(t, p, "\nrestored\n", "restore", s.backup)
+				if err := p.Ready(); err != nil || !accepts(p) {
+					t.Errorf("the command has ended before the node takes clients: %v", err)
+				}
 				c.AwaitReady()
 				app = historian(c.Process(1))
 				for i := range 100 {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/shoalmq/shoal/cluster/backup"
+	"github.com/shoalmq/shoal/cluster/task"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/api/types"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/cli"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -34,8 +35,10 @@ and the messages that a connector or a persistent session has not read. The line
 "left out" say what it lacks.
 
 FILE appears when the backup is complete. If it is the backup of another cluster, that
-one is kept as FILE.ID, with the id of its cluster. With - the backup goes to the
-standard output; then check the exit code, or the result with --check.
+one is kept as FILE.ID, with the id of its cluster. If no replica can read a file of a
+history, the command warns, and keeps the former backup as FILE.ID, with that backup's
+id. With - the backup goes to the standard output; then check the exit code, or the
+result with --check.
 
 Each node needs free disk space for a copy of the shards that it leads, without the
 files of long queues.`,
@@ -156,6 +159,9 @@ What clients notice:
 		if err := r.Run(cmd.Context()); err != nil {
 			return addRestoreAdvice(err)
 		}
+		if r.Replaces {
+			a.awaitReady(cmd.Context())
+		}
 		text := "restored"
 		if r.Before {
 			text = "the cluster was restored from this backup before: nothing was changed"
@@ -164,6 +170,16 @@ What clients notice:
 		return err
 	}
 	return cmd
+}
+
+// awaitReady gives a node that has awaited a restore the time to notice its end, so that a script can go on.
+func (a *apiClient) awaitReady(parent context.Context) {
+	ctx, cancel := context.WithTimeout(parent, 10*time.Second)
+	defer cancel()
+	base, client, err := a.target()
+	for err == nil && ctx.Err() == nil && probe(ctx, client, base+"/readyz") != http.StatusOK {
+		task.Pause(ctx, 50*time.Millisecond)
+	}
 }
 
 // addRestoreAdvice adds to the error of a restore what the operator can do.
@@ -257,8 +273,9 @@ type backupSummary struct {
 	Rules           uint64    `json:"rules,omitempty"`
 	Histories       uint64    `json:"histories,omitempty"`
 	HistoryMessages uint64    `json:"history_messages,omitempty"`
-	// LeftOutMessages are those of histories. WithoutSecrets names connectors.
+	// LeftOutMessages and Unreadable are those of histories. WithoutSecrets names connectors.
 	LeftOutMessages uint64   `json:"left_out_history_messages,omitempty"`
+	Unreadable      uint64   `json:"unreadable_history_messages,omitempty"`
 	WithoutSecrets  []string `json:"connectors_without_secrets,omitempty"`
 	// Again lists the shards that are in the file more than once, because a node was lost while it sent.
 	Again []uint32 `json:"again,omitempty"`
@@ -269,7 +286,8 @@ func summarizeBackup(c *backup.Contents) backupSummary {
 		ID: c.Head.Id, ClusterID: c.Head.ClusterId, Build: c.Head.Build, Taken: time.UnixMilli(c.Head.AtMs).UTC(), Bytes: c.Bytes, Shards: len(c.Shards),
 		Sessions: c.Counts.Sessions, Subscriptions: c.Counts.Subscriptions, Queued: c.Counts.Queued, Retained: c.Counts.Retained,
 		Wills: c.Counts.Wills, Exchanges: c.Counts.Exchanges, Users: c.Counts.Users, Rules: c.Counts.Rules,
-		Histories: c.Counts.Histories, HistoryMessages: c.Counts.HistoryMessages, LeftOutMessages: c.LeftOutMessages, WithoutSecrets: c.WithoutSecrets,
+		Histories: c.Counts.Histories, HistoryMessages: c.Counts.HistoryMessages, WithoutSecrets: c.WithoutSecrets,
+		LeftOutMessages: c.LeftOutMessages, Unreadable: c.UnreadableMessages,
 	}
 	for _, s := range c.Shards {
 		if s.Again > 0 {
@@ -297,6 +315,9 @@ func writeBackupSummary(out io.Writer, c *backup.Contents) error {
 	}
 	if x.LeftOutMessages > 0 {
 		fmt.Fprintf(w, "left out\t%s of histories: --histories=true includes them\n", messagesText(x.LeftOutMessages))
+	}
+	if x.Unreadable > 0 {
+		fmt.Fprintf(w, "left out\t%s of histories, in files that no replica could read\n", messagesText(x.Unreadable))
 	}
 	if len(x.WithoutSecrets) > 0 {
 		fmt.Fprintf(w, "left out\tthe secrets of these connectors, which no secrets-key-file encrypts: %s\n", strings.Join(x.WithoutSecrets, ", "))

@@ -31,10 +31,27 @@ func (a *apiClient) downloadTo(ctx context.Context, name string, keep int) (c *b
 	if c, err = a.download(ctx, name, file); err != nil {
 		return nil, err
 	}
-	if err = commitTempFile(file, name, keep, c.Head.ClusterId); err != nil {
+	if err = keepFullerBackup(name, c); err == nil {
+		err = commitTempFile(file, name, keep, c.Head.ClusterId)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("write %s: %w", name, withoutPath(err))
 	}
 	return c, nil
+}
+
+// keepFullerBackup takes the backup with a name out of the rotation if it may be the last copy of messages that c lacks.
+func keepFullerBackup(name string, c *backup.Contents) error {
+	if c.UnreadableMessages == 0 {
+		return nil
+	}
+	file, former, err := openBackup(name, io.Discard)
+	if err == nil { // otherwise there is none that could be restored
+		if file.Close(); former.UnreadableMessages < c.UnreadableMessages {
+			return os.Rename(name, name+"."+url.PathEscape(former.Head.Id))
+		}
+	}
+	return nil
 }
 
 // commitTempFile syncs a complete backup and gives it its final name. Some file systems report a full
@@ -173,6 +190,8 @@ func (a *apiClient) download(ctx context.Context, name string, out io.Writer) (*
 		return nil, fmt.Errorf("write %s: %w", name, withoutPath(w.err))
 	case err != nil:
 		return nil, fmt.Errorf("take a backup: the answer of %s was cut short, see its log: %w", resp.Request.URL.Host, explainHTTPError(err))
+	case c.UnreadableMessages > 0:
+		fmt.Fprintf(a.cmd.ErrOrStderr(), "warning: the backup lacks %s of histories, because no replica can read their files: see \"shoal health\"\n", messagesText(c.UnreadableMessages))
 	}
 	return c, nil
 }
