@@ -56,12 +56,8 @@ func (m *Manager) followQueues(led []*shoalpb.ConnectorInfo, now time.Time) {
 				"connector", name, "queued", i.Session.Queued, "remedy", "add it to this node's configuration, or end it with: shoal connector remove "+name)
 		}
 		if dropped := i.Session.Dropped; dropped > q.loggedDropped && now.Sub(q.lossLogged) >= logInterval {
-			why := "its queue is full"
-			if r := readersOf(i); r.present != nil || r.former != nil {
-				why = "its history has removed them or its queue is full"
-			}
-			m.log.Error("a connector loses messages, because "+why, "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
-				"remedy", "find out why it does not write (shoal connector show "+name+"), or raise the limit that shoal health names")
+			m.log.Error("a connector loses messages", "connector", name, "lost", dropped-q.loggedDropped, "queued", i.Session.Queued,
+				"remedy", "shoal health says why; if its queue is full, find out why it does not write (shoal connector show "+name+")")
 			q.loggedDropped, q.lossLogged = dropped, now
 		}
 	}
