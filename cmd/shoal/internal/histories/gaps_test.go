@@ -45,10 +45,10 @@ func TestCoverage(t *testing.T) {
 		{name: "a topic that ends in the range", history: edited, since: 450, want: "500- did not keep b"},
 		{name: "a topic that has ended before", history: edited, since: 500},
 		{name: "that topic by its name", history: edited, filters: "b", since: 500, want: "- did not keep b"},
-		{name: "all losses", history: damaged, since: 50, want: "from 320; -150 has deleted; 200-250 was restored; 310-320 has a file"},
+		{name: "all losses", history: damaged, since: 50, want: "from 320; -150 no longer has; 200-250 was restored; 310-320 has a file"},
 		{name: "between losses", history: damaged, since: 150, until: 200},
 		{name: "after them", history: damaged, since: 320},
-		{name: "a tenant gets whole minutes", history: damaged, tenant: tenant, want: "from 360; -180 has deleted; 180-300 was restored; 300-360 has a file"},
+		{name: "a tenant gets whole minutes", history: damaged, tenant: tenant, want: "from 360; -180 no longer has; 180-300 was restored; 300-360 has a file"},
 		{name: "and none of the cluster's names", history: edited, tenant: tenant, want: "from 240; -240 did not keep all of these topics"},
 	} {
 		q := &Query{Name: "h", Filters: strings.Fields(c.filters), Since: timeOf(c.since * s), Namespace: c.tenant}
