@@ -173,15 +173,19 @@ func TestGarbageReachesNoLog(t *testing.T) {
 		s := at.newScene(t, packet.V5, false, overTCP)
 		applied := func() (entries uint64) {
 			time.Sleep(2 * time.Second)
-			for _, g := range s.here.Node().Status().Groups {
-				entries += g.Applied
+			for _, n := range at.nodes {
+				for _, g := range n.Node().Status().Groups {
+					if g.State == "Leader" { // a follower may apply the last entries of the start a second later
+						entries += g.Applied
+					}
+				}
 			}
 			return entries
 		}
 		before := applied()
 		s.sendGarbage(s.here)
-		if written := applied() - before; written > 0 {
-			t.Errorf("%d entries were applied", written)
+		if after := applied(); before == 0 || after != before {
+			t.Errorf("the leaders have applied %d entries, and before %d", after, before)
 		}
 	})
 }
