@@ -403,15 +403,17 @@ func (t *Turn) sendRetained(rs *replayState, r *Replay, m *shoalpb.Message) bool
 		return true
 	}
 	live := rs.live.latestSince(hashOf(r.filter, m.Topic), page.sub.Born)
-	switch {
+	switch waiting := rs.snapshots.byTopic[m.Topic]; {
 	case page.sub.NoLocal && m.Publisher == t.env.Client.ID, r.endsPlain(m.Topic):
+	case live == nil && waiting.hasRetained: // these were matched before this subscription was made, and must not follow it
+		t.deliverRetained(rs, page, m, true, waiting.in)
 	case live == nil:
 		t.deliverRetained(rs, page, m, true, nil)
 	case rs.live.latestSince(hashOf(r.filter, m.Topic, m.Publisher), page.sub.Born) != nil:
 	case live.count > page.liveCount:
 		return false
 	default:
-		in, isFirst := rs.snapshots.byTopic[m.Topic], live.valueStamp < page.sub.Born
+		in, isFirst := waiting.in, live.valueStamp < page.sub.Born
 		if in == nil && !isFirst && r.snapshot != nil && r.snapshot.filters != nil && !r.established {
 			in = r.snapshot
 		}

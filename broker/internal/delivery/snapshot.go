@@ -32,7 +32,7 @@ type snapshots struct {
 	// byFilter is nil until a live message comes, because most snapshots end before that.
 	byFilter *topic.Trie[newFilter]
 	// byTopic says where messages of a topic wait. All later ones must wait there too.
-	byTopic map[string]*Snapshot
+	byTopic map[string]waitingTopic
 	// bytes is the size of all that waits, and acked counts those of QoS 1 and 2.
 	bytes, acked int
 	// progressAt is when a replay has last moved, or the wait has begun. checkAt is when checkSnapshots is due, 0 for never.
@@ -43,6 +43,12 @@ type snapshots struct {
 
 // endAt returns when live messages have to pass.
 func (all *snapshots) endAt() time.Duration { return min(all.progressAt+maxReplayStall, all.dueAt) }
+
+type waitingTopic struct {
+	in *Snapshot
+	// hasRetained: one of the messages was published with RETAIN, so a page may have a newer value.
+	hasRetained bool
+}
 
 type newFilter struct {
 	filter string
@@ -91,7 +97,7 @@ func (rs *replayState) awaitedBy(m *Live, isValue bool) (oldest *Snapshot) {
 		return nil
 	}
 	all := &rs.snapshots
-	if s := all.byTopic[m.Message.Topic]; s != nil || isValue {
+	if s := all.byTopic[m.Message.Topic].in; s != nil || isValue {
 		return s
 	}
 	if all.byFilter == nil {
@@ -162,9 +168,9 @@ func (t *Turn) keepWaiting(s *Snapshot, d session.Delivery) {
 	d.Age, d.Message = t.env.Now-d.Age, rs.keep(t.env.Payloads, d.Message)
 	s.waiting = append(s.waiting, d)
 	if all.byTopic == nil {
-		all.byTopic = map[string]*Snapshot{}
+		all.byTopic = map[string]waitingTopic{}
 	}
-	all.byTopic[d.Message.Topic] = s
+	all.byTopic[d.Message.Topic] = waitingTopic{s, d.Message.Retain || all.byTopic[d.Message.Topic].hasRetained}
 	t.countWaiting(all, &d, 1)
 }
 
