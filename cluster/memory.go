@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -89,7 +88,7 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 			l.QueueMessages = max(b.MaxQueued, shard.FirstLimits.QueueMessages)
 		}
 	}
-	l.AutoPolicy = logformat.FeaturesOf(format).Shortages && n.autoPolicy.Load()
+	l.AutoPolicy = n.autoPolicy.Load()
 	return l.Or(shard.FirstLimits)
 }
 

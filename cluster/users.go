@@ -31,13 +31,6 @@ func (n *Node) ChangeUsers(ctx context.Context, edit func(*directory.Users) ([]*
 		if n.health.low.Load() && slices.ContainsFunc(changes, (*shoalpb.UserChange).GetCreate) {
 			return nil, &directory.Refused{Reason: "this node is short of disk space, so it adds no users: free some first"}
 		}
-		// Without this field, such a change would be one that removes the rules for everybody.
-		if !n.view.Features().Applies && slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return c.Limits != nil }) {
-			return nil, &directory.Refused{Reason: "the cluster can store limits only when all its nodes are upgraded"}
-		}
-		if !n.view.Features().Tenants && slices.ContainsFunc(changes, func(c *shoalpb.UserChange) bool { return c.Tenant != nil || c.User.GetTenant() != "" }) {
-			return nil, &directory.Refused{Reason: "the cluster can have tenants only when all its nodes are upgraded"}
-		}
 		return changes, err
 	})
 }

@@ -177,9 +177,6 @@ func (t *Taker) Slots(ctx context.Context) (slots, retained []uint32) {
 	return slots, retained
 }
 
-// TakesFiles reports whether all nodes can apply a Load with a file.
-func (t *Taker) TakesFiles() bool { return t.Peers.View().Features().BackupFiles }
-
 // Now returns the cluster's wall time, for Restore.Now.
 func (t *Taker) Now(ctx context.Context) time.Time {
 	early, _ := t.Clocks.Median(ctx)

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -19,10 +18,9 @@ const maxFileBytes = storage.MaxDecodedBytes / 2
 
 // travelsAsFile reports whether p goes into the backup as it is. The backup needs its records from the offset first on.
 //
-// Runs join the parts that are smaller than a block, each of which would take a commit and a row of the manifest. Until all
-// nodes are upgraded, the former release must be able to restore the backup.
+// Runs join the parts that are smaller than a block, each of which would take a commit and a row of the manifest.
 func (x *recorder) travelsAsFile(p *spool.Part, first uint64) bool {
-	return logformat.FeaturesOf(x.meta.Format).BackupFiles && first <= p.From && p.Erased == 0 &&
+	return first <= p.From && p.Erased == 0 &&
 		cmp.Or(x.meta.Limits.GetBlockBytes(), loadBytes) <= p.Bytes && p.Bytes <= maxFileBytes
 }
 

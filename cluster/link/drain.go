@@ -132,10 +132,8 @@ func (l *Link) sendClose() {
 
 // JudgeWill is part of session.Link.
 func (l *Link) JudgeWill(denied bool) {
-	if l.proc.N.View.Features().JudgesWills {
-		c := &shoalpb.Command{JudgeWill: &shoalpb.JudgeWill{Client: l.client, Conn: l.conn, Denied: denied}}
-		l.proc.ToSession(l.slot, (&outbound.Command{Data: outbound.EncodeCommand(c)}).Paced())
-	}
+	c := &shoalpb.Command{JudgeWill: &shoalpb.JudgeWill{Client: l.client, Conn: l.conn, Denied: denied}}
+	l.proc.ToSession(l.slot, (&outbound.Command{Data: outbound.EncodeCommand(c)}).Paced())
 }
 
 // HasDrained reports whether the link is closed and all its publishes are settled.

@@ -40,7 +40,7 @@ func (n *Links) endLocalConnections(boot uint64, list []*shoalpb.Connection) {
 // AcceptTakeover serves EndConnections of another node.
 func (n *Links) AcceptTakeover(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
 	n.endLocalConnections(r.Boot, r.List)
-	return &shoalpb.TakeoverReply{Listed: true} // or a node of 0.8.0 asks again for each connection
+	return &shoalpb.TakeoverReply{}
 }
 
 // AcceptKick closes a connection of this node for another node.

@@ -129,7 +129,7 @@ func TestEndConnections(t *testing.T) {
 		var got []string
 		b.takeover = func(r *shoalpb.TakeoverRequest) *shoalpb.TakeoverReply {
 			got = append(got, fmt.Sprint(len(r.List), " of boot ", r.Boot))
-			return &shoalpb.TakeoverReply{Listed: true}
+			return &shoalpb.TakeoverReply{}
 		}
 		if err := x.links.EndConnections(clustertest.Context(t), routing.Process{Node: "b", Boot: 4}, list); err != nil || !slices.Equal(got, []string{"2 of boot 4"}) {
 			t.Errorf("asked are %q, %v", got, err)

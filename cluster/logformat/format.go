@@ -14,14 +14,14 @@ import "fmt"
 // what shards do or store, also give it rules in cluster/internal/state/shard/internal/format.
 const FirstFormat = 1
 
-const newest = FormatShortages
+const newest = FormatStops
 
 // OldestWritten is the format of the previous release, and so the lowest cluster version at which this build serves.
 // A rolling upgrade starts there. Older data is read, and its version is raised first: see cluster/DESIGN.md.
-const OldestWritten = FormatLoans
+const OldestWritten = FormatShortages
 
 // PreviousRelease is the release that has introduced OldestWritten.
-const PreviousRelease = "0.8.0"
+const PreviousRelease = "0.9.0"
 
 // FormatTaken is the format that follows FirstFormat: no release has written 2 to 11. It adds:
 //
@@ -141,7 +141,7 @@ const FormatLightQueues = 17
 //   - A client's status may have its user, address and reason. Waiting statuses are thinned by whole connections.
 const FormatLoans = 18
 
-// FormatShortages is not released yet. It adds:
+// FormatShortages adds:
 //
 //   - Queues have the policy auto, which is the default. A shortage of disk or memory drops none of their messages.
 //   - A shard that is far beyond its limits refuses a message as a whole.
@@ -164,6 +164,11 @@ const FormatLoans = 18
 //   - Operators may erase the messages of some topics. Spools then have tombstones.
 //   - A restore loads the files of tails and histories as they are.
 const FormatShortages = 19
+
+// FormatStops is not released yet. It adds:
+//
+//   - Queues stop only the publishers that they must stop, and all in one way.
+const FormatStops = 20
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node
 // writes nothing while the cluster has a lower version, and 0 only means that it has not learnt the version yet.

@@ -9,12 +9,12 @@ import (
 // TestFormats: whatever version a cluster has, its entries can be read. Formats that no release has
 // written are refused, and never chosen.
 func TestFormats(t *testing.T) {
-	for version, want := range map[uint32]uint32{0: 18, 1: 18, 17: 18, 18: 18, 19: 19, LastFormat + 1: LastFormat} {
+	for version, want := range map[uint32]uint32{0: 19, 1: 19, 18: 19, 19: 19, 20: 20, LastFormat + 1: LastFormat} {
 		if got := FormatOf(version); got != want || CheckFormat(got) != nil {
 			t.Errorf("version %d has format %d (%v), want %d", version, got, CheckFormat(got), want)
 		}
 	}
-	for _, format := range []uint32{1, 12, 13, 14, 15, 16, 17} {
+	for _, format := range []uint32{1, 12, 13, 14, 15, 16, 17, 18, 19} {
 		if err := CheckFormat(format); err != nil {
 			t.Errorf("released format %d: %v", format, err)
 		}

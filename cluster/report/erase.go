@@ -79,9 +79,6 @@ func (e *Eraser) Erase(parent context.Context, q EraseQuery) (Erased, error) {
 		return Erased{}, err
 	}
 	defer cancel()
-	if !q.DryRun && !view.Features().Erases {
-		return Erased{}, fmt.Errorf("erase messages: a node %w", ErrTooOld)
-	}
 	x := &erase{Eraser: e, EraseQuery: q, at: &shoalpb.EraseProgress{}, done: Erased{Found: &shoalpb.EraseCounts{}}}
 	if data, err := base64.RawURLEncoding.DecodeString(q.Cursor); err != nil || x.at.UnmarshalVT(data) != nil || int(x.at.Group) > view.Shards() {
 		return Erased{}, ErrCursor

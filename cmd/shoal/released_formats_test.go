@@ -18,12 +18,14 @@ const releasedFormats = "../../cluster/internal/network/compat/released.txt"
 // storedProtos are the files with the messages of logs and state files.
 var storedProtos = []string{
 	"stream.proto", "directory.proto", "message.proto", "directory_rows.proto", "shard_rows.proto", "users.proto", "history.proto", "room.proto",
+	"erase.proto",
 }
 
 // onlyInCalls are their messages that nothing stores. If they were listed, nodes would strip their fields during an upgrade.
 var onlyInCalls = []string{
 	"HistoryRequest", "HistoryReply", "HistoryInfo", "HistoryUnread", "HistoryReaders", "HistoryOutlook", "HistorySource",
 	"HoldingsRequest", "HoldingsReply", "Holding",
+	"Erasure", "EraseStep", "EraseRequest", "EraseCursor", "EraseReply", "EraseCounts", "HistoryCount", "EraseProgress",
 }
 
 // presentNames has the released numbers that have another name today. Nodes look them up by that.

@@ -20,7 +20,7 @@ func (l *Lead) runPins(ctx context.Context) {
 		}
 		var isDue bool
 		l.shard.replica.Read(func(m *Machine) { isDue = len(m.HistoryUsage().Spools) > 0 && m.Loading().Backup == "" })
-		if isDue && l.shard.view.Features().Shortages {
+		if isDue {
 			l.updatePins(ctx)
 			task.Pause(ctx, task.Grid)
 		}

@@ -85,7 +85,7 @@ func (r *rulesFollower) proposals(version uint64, now ruleSources) (list []*shoa
 	var have uint64
 	var outdated []shard.OutdatedQueue
 	r.shard.replica.Read(func(m *Machine) {
-		if have = m.RulesVersion(); version != 0 && r.shard.view.Features().Shortages && r.shard.config.ReceiveRights != nil {
+		if have = m.RulesVersion(); version != 0 && r.shard.config.ReceiveRights != nil {
 			if r.sources.users == nil && have == version { // a former leader has done it
 				r.sources = now
 			}

@@ -24,7 +24,7 @@ func (l *Leads) TenantUsages(payers []uint64) map[uint32]map[uint64]shard.Tenant
 // because the next call repeats what has failed.
 func (l *Leads) SetTenantQuotas(ctx context.Context, group uint32, quotas map[uint64]*shoalpb.TenantQuota) {
 	lead := l.serving(group)
-	if lead == nil || !l.view.Features().Tenants || lead.proposedQuotas.Load() > 0 {
+	if lead == nil || lead.proposedQuotas.Load() > 0 {
 		return
 	}
 	var changes []*shoalpb.TenantQuota

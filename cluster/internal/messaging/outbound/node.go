@@ -119,13 +119,8 @@ func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message, ask
 	}
 }
 
-// RulesEdit returns shoalpb.Pick.RulesEdit for a refusal by the present rules. It is 0 while some nodes would not pass it on.
-func (n *Node) RulesEdit() uint64 {
-	if !n.View.Features().Shortages {
-		return 0
-	}
-	return n.View.Users().AgreedLastEdit()
-}
+// RulesEdit returns shoalpb.Pick.RulesEdit for a refusal by the present rules.
+func (n *Node) RulesEdit() uint64 { return n.View.Users().AgreedLastEdit() }
 
 // Replays returns for each subscription where its replay of retained messages begins (see
 // shard.Replay), 0 if it gets none (MQTT 5 §3.8.3.1, §4.8.2).

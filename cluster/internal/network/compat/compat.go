@@ -25,8 +25,7 @@ import (
 
 // Downgrade returns data, an encoded message of the type of m, without the fields that format
 // lacks. It returns an error for what cannot be left out: a kind of proposal or command, or the
-// value of an enum. Only a QueuePolicy becomes the default instead. It does not change data, and
-// costs nothing outside an upgrade.
+// value of an enum. It does not change data, and costs nothing outside an upgrade.
 func Downgrade(format uint32, m proto.Message, data []byte) ([]byte, error) {
 	if format >= logformat.LastFormat {
 		return data, nil
@@ -60,11 +59,7 @@ func (s *schema) downgrade(format uint32, m protoreflect.MessageDescriptor, data
 			value, _ = protowire.ConsumeBytes(value)
 		}
 		if f.Enum() != nil && s.isListed(m) {
-			switch err := s.checkEnum(format, f.Enum(), value); {
-			case err != nil && f.Enum().Name() == "QueuePolicy":
-				out = protowire.AppendVarint(append(out, field[:tagSize]...), 0)
-				continue
-			case err != nil:
+			if err := s.checkEnum(format, f.Enum(), value); err != nil {
 				return nil, err
 			}
 		}

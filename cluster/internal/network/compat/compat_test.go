@@ -94,27 +94,6 @@ func TestEnumValueIsRefused(t *testing.T) {
 	}
 }
 
-// TestNewPolicyBecomesTheDefault: clients connect during an upgrade whatever policy their node has for them.
-func TestNewPolicyBecomesTheDefault(t *testing.T) {
-	for policy, want := range map[shoalpb.QueuePolicy]shoalpb.QueuePolicy{
-		shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK:       shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK,
-		shoalpb.QueuePolicy_QUEUE_POLICY_AUTO:        shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT,
-		shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST: shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT,
-	} {
-		commands := func(p shoalpb.QueuePolicy) *shoalpb.Batch {
-			return batch(
-				&shoalpb.Command{Open: &shoalpb.Open{Limits: &shoalpb.QueueLimits{Messages: 7, Policy: p}}},
-				&shoalpb.Command{SetQueueLimits: &shoalpb.SetQueueLimits{Policy: &p}},
-			)
-		}
-		got := &shoalpb.Batch{}
-		data, err := Downgrade(logformat.FormatLoans, got, encode(t, commands(policy)))
-		if err != nil || got.UnmarshalVT(data) != nil || !proto.Equal(got, commands(want)) {
-			t.Errorf("%v becomes %v, %v; want %v", policy, got, err, want)
-		}
-	}
-}
-
 // TestEnumsOfOneName: a value counts as released only in the enum that has had it.
 func TestEnumsOfOneName(t *testing.T) {
 	for want, e := range map[uint32]protoreflect.Enum{13: shoalpb.ConnectorCommand_ACTION_NONE, 14: shoalpb.HistoryCommand_ACTION_NONE} {

@@ -25,8 +25,6 @@ type Backups interface {
 	// Slots returns the shard of each slot, for sessions and for retained messages, nil if the node
 	// does not know its cluster yet.
 	Slots(ctx context.Context) (slots, retained []uint32)
-	// TakesFiles reports whether a part may have a shoalpb.LoadFile.
-	TakesFiles() bool
 	// Now returns the time by the clocks of most nodes.
 	Now(context.Context) time.Time
 	// AwaitsRestore reports whether the node keeps clients out until a backup is restored.
@@ -98,7 +96,7 @@ func readSlots(r *request) (types.Slots, error) {
 	if list == nil {
 		return types.Slots{}, errors.New("this node does not know its cluster yet")
 	}
-	return types.Slots{Slots: list, Retained: retained, Files: r.backend.Backups.TakesFiles()}, nil
+	return types.Slots{Slots: list, Retained: retained, Files: true}, nil
 }
 
 // takeBackup writes a backup to w.

@@ -103,7 +103,6 @@ type noBackups struct{}
 func (noBackups) Take(context.Context, io.Writer) (*shoalpb.BackupCounts, error) { return nil, nil }
 func (noBackups) Slots(context.Context) (slots, retained []uint32)               { return []uint32{1}, []uint32{1} }
 func (noBackups) Now(context.Context) time.Time                                  { return time.Now() }
-func (noBackups) TakesFiles() bool                                               { return false }
 func (noBackups) AwaitsRestore() bool                                            { return false }
 func (noBackups) TakeWithoutHistories(context.Context, io.Writer) (*shoalpb.BackupCounts, error) {
 	return nil, nil
@@ -183,7 +182,7 @@ func attachWillingBackend(t *testing.T, s *Server) {
 	s.backend.Histories = willingHistories{}
 	s.backend.Connectors = willingConnectors{}
 	s.backend.Users, s.backend.Logins = willingUsers{}, oneLogin{}
-	s.backend.Definitions = &plan.Planner{IsUpgraded: func() bool { return true }}
+	s.backend.Definitions = &plan.Planner{}
 }
 
 func validRequest(e *endpoint) (path, body string) {

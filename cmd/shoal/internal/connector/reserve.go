@@ -2,7 +2,6 @@ package connector
 
 import (
 	"context"
-	"errors"
 
 	"google.golang.org/protobuf/proto"
 
@@ -34,9 +33,6 @@ func (j *job) setReserve(messages uint64) {
 func (j *job) followReserve(ctx context.Context, s *Session) error {
 	for inForce := s.firstReserve; ; {
 		if now := j.reserve.Load(); now != inForce {
-			if !j.node.View.Features().Reserves {
-				return errors.New("the reserve of its queue has changed")
-			}
 			err := s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_RESERVE, Limits: &shoalpb.QueueLimits{Reserved: now}})
 			if inForce = now; err != nil {
 				return err

@@ -77,9 +77,6 @@ func (r *Replay) IsActive() bool { return r.State == ReplayWaiting || r.State ==
 
 // StartReplay starts a replay of what a query selects into the session of a client. The client has a name of q.Namespace.
 func (s *Service) StartReplay(ctx context.Context, q Query, client string) (Replay, error) {
-	if !s.node.View.Features().Replays {
-		return Replay{}, Conflict{errors.New(`a replay needs the new release on all nodes: finish the upgrade, see "shoal cluster status"`)}
-	}
 	selected, err := s.open(ctx, &q)
 	if err != nil {
 		return Replay{}, err

@@ -16,8 +16,6 @@ import (
 // Planner plans, applies and exports definitions. It is safe for concurrent use.
 type Planner struct {
 	Kinds []Kind
-	// IsUpgraded reports whether all nodes can store which apply manages a thing.
-	IsUpgraded func() bool
 	// AwaitsRestore, which may be nil, reports whether a backup is about to replace what the cluster has.
 	AwaitsRestore func() bool
 }
@@ -54,9 +52,6 @@ func (p *Planner) checkRestored() error {
 }
 
 func (p *Planner) draft(ctx context.Context, a types.Apply, isPreview bool) (*Draft, error) {
-	if !p.IsUpgraded() {
-		return nil, Conflictf("some nodes run an older version of shoal, which cannot store what an apply manages: upgrade all nodes first")
-	}
 	if err := p.checkRestored(); err != nil {
 		return nil, err
 	}

@@ -54,7 +54,7 @@ func (s shelf) Export(_ context.Context, into *types.Definitions, selects func(s
 }
 
 func plannerOf(s shelf) *Planner {
-	return &Planner{Kinds: []Kind{s}, IsUpgraded: func() bool { return true }}
+	return &Planner{Kinds: []Kind{s}}
 }
 
 func TestWhatHappensToAThing(t *testing.T) {
@@ -167,12 +167,5 @@ func TestNameOfAnExport(t *testing.T) {
 		if d, _ := plannerOf(s).Export(t.Context(), x.asked); fmt.Sprint(d.Name, " ", len(d.Users)) != x.want {
 			t.Errorf("%+v: %+v", x, d)
 		}
-	}
-}
-
-func TestNoApplyDuringAnUpgrade(t *testing.T) {
-	p := &Planner{IsUpgraded: func() bool { return false }}
-	if _, err := p.Plan(t.Context(), types.Apply{}); !errors.As(err, new(Conflict)) {
-		t.Error(err)
 	}
 }

@@ -16,6 +16,5 @@ func (s *Server) planner() *plan.Planner {
 			s.defined, // after the histories that connectors read
 		},
 		AwaitsRestore: func() bool { return s.node.Backups.AwaitsRestore() },
-		IsUpgraded:    func() bool { return s.node.View.Features().Applies },
 	}
 }

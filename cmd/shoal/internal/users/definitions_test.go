@@ -31,7 +31,7 @@ type appliedCluster struct {
 func newAppliedCluster(t *testing.T) *appliedCluster {
 	s := serviceWith(t)
 	c := &appliedCluster{Cluster: s.Logins.Cluster, t: t, service: s}
-	c.planner = &plan.Planner{Kinds: []plan.Kind{Definitions{Service: s}}, IsUpgraded: func() bool { return true }}
+	c.planner = &plan.Planner{Kinds: []plan.Kind{Definitions{Service: s}}}
 	s.Logins.Cluster = c
 	return c
 }

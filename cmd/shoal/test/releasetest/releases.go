@@ -19,6 +19,7 @@ var All = []Release{
 	{Version: "0.6.0", Commit: "4d5fe4f1", LogEntries: 16, DataDirectory: 3, Backup: 2},
 	{Version: "0.7.0", Commit: "c7b5e7c0", LogEntries: 17, DataDirectory: 3, Backup: 2},
 	{Version: "0.8.0", Commit: "84fd7c3c", LogEntries: 18, DataDirectory: 3, Backup: 2},
+	{Version: "0.9.0", Commit: "9d1e86c0", LogEntries: 19, DataDirectory: 3, Backup: 3},
 }
 
 // Latest returns the newest release.

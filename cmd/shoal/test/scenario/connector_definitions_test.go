@@ -16,7 +16,6 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
@@ -255,20 +254,6 @@ func TestDefinitionsInBackups(t *testing.T) {
 		expectOutput(t, p, "Give these again: url-file", "connector", "definition", "hook")
 		expectOutput(t, p, "is running", "connector", "edit", "hook", "--http="+secondHook)
 		h.expect("second 2", "second 3")
-	})
-}
-
-// TestStoredPolicyAutoWaitsForTheUpgrade: an older node could not read such a definition, and would stop the connector.
-func TestStoredPolicyAutoWaitsForTheUpgrade(t *testing.T) {
-	worldtest.Run(t, func(t *testing.T) {
-		h, version := &hooks{t: t}, new(uint32(logformat.FormatLoans))
-		add := []string{"connector", "add", "hook", "--topic=t", "--http=" + firstHook, "--set=queue-overflow=auto"}
-		p := startAll(h.cluster(1, version))[0]
-		expectFailure(t, p, "cannot read queue-overflow: auto", add...)
-		*version = 0
-		p = restart(t, p)
-		time.Sleep(15 * time.Second)
-		expectOutput(t, p, "is running", add...)
 	})
 }
 

@@ -14,11 +14,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/histories"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -462,21 +459,14 @@ func TestReplayInATenant(t *testing.T) {
 	})
 }
 
-// TestReplayRefusals: what could not work is refused, also before all nodes are upgraded.
+// TestReplayRefusals: what could not work is refused.
 func TestReplayRefusals(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		version := uint32(logformat.FormatLoans)
-		p := servertest.NewCluster(t, servertest.Options{
-			Founders: 1, Flags: []string{"--shards=1"}, Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = version },
-		}).Start().Process(0)
+		p := startNode(t, "--shards=1")
 		expectOutput(t, p, "", "history", "add", "h", "--topic=t/#")
 		newMeter(p, "t/a", 20).publish(5)
 		leaveSubscribed(p, "app", "t/+")
-		expectFailure(t, p, "finish the upgrade", replayArgs("app")...)
 		expectFailure(t, p, "has had no replay", replayArgs("app", "--cancel")...)
-		version = 0
-		p = restart(t, p)
-		time.Sleep(15 * time.Second)
 		connectReader(p, packet.V311, mqtttest.ID("clean")).Subscribe("t/#", 1)
 		leaveSubscribed(p, "reader", "$history/h/latest/t/#")
 		for want, args := range map[string][]string{

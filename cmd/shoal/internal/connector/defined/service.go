@@ -203,9 +203,6 @@ func (s *Service) store(ctx context.Context, d connector.Draft, old *record) (no
 		return none, connector.Conflictf("the configuration files of %s have a connector %s: take it out there and send SIGHUP first, which keeps its queue, or choose another name",
 			strings.Join(nodes, ", "), d.Name)
 	}
-	if c.Keys.QueueOverflow == "auto" && !s.Node.View.Features().Shortages {
-		return none, connector.Conflictf("some nodes run an older version of shoal, which cannot read queue-overflow: auto. Leave it out, or upgrade all nodes first")
-	}
 	if err := s.checkSource(ctx, c.Keys, old, d.NoCheck); err != nil {
 		return none, err
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // Newest is the newest format of entries that changes the effect of an entry or the contents of rows.
-const Newest = logformat.FormatShortages
+const Newest = logformat.FormatStops
 
 // Rules are the behaviours that some formats lack. Format 1 has none of them.
 type Rules struct {
