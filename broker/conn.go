@@ -253,12 +253,12 @@ func (c *conn) appendPacket(t packet.Type, write func(dst []byte) []byte) {
 	}
 }
 
-// appendAck puts PUBACK, PUBREC, PUBREL or PUBCOMP into the output. Locked.
-func (c *conn) appendAck(t packet.Type, id uint16, code packet.Code) {
+// appendAck puts PUBACK, PUBREC, PUBREL or PUBCOMP into the output. reason may be empty. Locked.
+func (c *conn) appendAck(t packet.Type, id uint16, code packet.Code, reason string) {
 	c.appendPacket(t, func(dst []byte) []byte {
 		p := packet.Ack{Type: t, PacketID: id, Code: code}
-		if code == packet.CodeTopicNameInvalid && c.format.problemInfo {
-			p.ReasonString = reasonReservedTopic
+		if reason != "" && c.format.problemInfo {
+			p.ReasonString = reason
 			return p.AppendLimit(dst, c.format.version, c.format.maxPacket)
 		}
 		return p.Append(dst, c.format.version)

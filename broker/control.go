@@ -25,13 +25,13 @@ func controlCode(e *message.ControlError) packet.Code {
 	return packet.CodeImplementationSpecificError
 }
 
-// refuseControlInPublish returns the Reason Code for the answer to a PUBLISH, or an error if no answer could tell the client.
-func (c *conn) refuseControlInPublish(p *packet.Publish, name string, e *message.ControlError) (packet.Code, error) {
-	code := c.recordDenial(p, name, controlCode(e), e.Error())
+// refuseControlInPublish returns the denial for the answer to a PUBLISH, and an error if no answer could tell the client.
+func (c *conn) refuseControlInPublish(p *packet.Publish, name string, e *message.ControlError) (denial, error) {
+	d := denial{c.recordDenial(p, name, controlCode(e), e.Error()), e.Error()}
 	if c.format.version != packet.V5 || p.QoS == packet.QoS0 || c.broker.config.DisconnectDenied {
-		return code, &packet.Error{Code: code, Packet: packet.TypePublish, Reason: e.Error()}
+		return d, d.asError()
 	}
-	return code, nil
+	return d, nil
 }
 
 // refuseControlInConnect checks the Will, and the Client Identifier if it becomes part of a topic. It follows the

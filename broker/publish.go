@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/shoalmq/shoal/broker/access"
@@ -73,15 +74,16 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 	if t := c.broker.config.Tracer; t != nil {
 		span = t.Publish(event.TracedMessage{Topic: name, Properties: p.Forward, Bytes: len(p.Payload), QoS: uint8(p.QoS), Client: c.accepted.clientID})
 	}
-	var code packet.Code
+	var denied denial
 	if e := c.broker.findControl(name, p.Forward); e == nil {
-		code = c.checkPublish(p, name, answer)
-	} else if code, err = c.refuseControlInPublish(p, name, e); err != nil {
+		denied = c.checkPublish(p, name, answer)
+	} else if denied, err = c.refuseControlInPublish(p, name, e); err != nil {
 		if span != nil {
-			span.End(spanFailure(code))
+			span.End(spanFailure(denied.code))
 		}
 		return err
 	}
+	code := denied.code
 	if !code.Failed() {
 		s.published++
 		c.rememberPublish(s, name)
@@ -94,19 +96,19 @@ func (c *conn) handlePublish(s *scratch, h packet.Header, body []byte) error {
 		events.Observe(&s.message)
 	}
 	if p.QoS == packet.QoS0 {
-		err := c.publishQoS0(s, name, code)
+		err := c.publishQoS0(s, name, denied)
 		if span != nil {
 			span.End(spanFailure(code))
 		}
 		return err
 	}
-	return c.publishWithAck(s, name, code, span)
+	return c.publishWithAck(s, name, denied, span)
 }
 
-// publishQoS0 hands the message of s.publish to the Cluster, unless code refuses it.
-func (c *conn) publishQoS0(s *scratch, name string, code packet.Code) error {
-	if code.Failed() {
-		return c.refusePublish(code)
+// publishQoS0 hands the message of s.publish to the Cluster, unless it is denied.
+func (c *conn) publishQoS0(s *scratch, name string, denied denial) error {
+	if denied.code.Failed() {
+		return c.refusePublish(denied)
 	}
 	p, m := &s.publish, &s.message
 	message.Fill(m, p, name, c.accepted.clientID)
@@ -194,33 +196,42 @@ func IsReserved(name string) bool {
 	return topic.IsSystem(name) || strings.HasPrefix(own, "$share/")
 }
 
-// reasonReservedTopic is the reason that a client gets for 0x90.
-const reasonReservedTopic = event.DeniedReserved
+// denial says why a PUBLISH is refused. The zero value allows it. One Reason Code stands for several causes, so the check that
+// fails gives the Reason String too. That is empty if the code says all that the client may know.
+type denial struct {
+	code   packet.Code
+	reason string
+}
 
-// checkPublish returns the Reason Code with which a PUBLISH is refused, or CodeSuccess. answer is that of the client's service.
-func (c *conn) checkPublish(p *packet.Publish, name string, answer access.TopicAnswer) packet.Code {
+// asError returns the error that ends the connection for d.
+func (d denial) asError() error {
+	return &packet.Error{Code: d.code, Packet: packet.TypePublish, Reason: cmp.Or(d.reason, "not authorized to publish to this topic")}
+}
+
+// checkPublish decides whether the client may send a PUBLISH. answer is that of the client's service.
+func (c *conn) checkPublish(p *packet.Publish, name string, answer access.TopicAnswer) denial {
 	if IsReserved(name) {
-		return c.recordDenial(p, name, packet.CodeTopicNameInvalid, event.DeniedReserved)
+		return denial{c.recordDenial(p, name, packet.CodeTopicNameInvalid, event.DeniedReserved), event.DeniedReserved}
 	}
 	if c.accepted.bounds.Load().IsTooLarge(p.Payload) {
-		return c.recordDenial(p, name, packet.CodeQuotaExceeded, event.DeniedPayload) // a PUBACK cannot have 0x95
+		return denial{c.recordDenial(p, name, packet.CodeQuotaExceeded, event.DeniedPayload), event.DeniedPayload} // a PUBACK cannot have 0x95
 	}
 	if permissions := c.permissions.Load(); permissions != nil && !(*permissions).Publish(name, p.QoS, p.Retain) {
-		return c.recordDenial(p, name, packet.CodeNotAuthorized, event.DeniedPublish)
+		return denial{code: c.recordDenial(p, name, packet.CodeNotAuthorized, event.DeniedPublish)}
 	}
 	if answer != access.TopicAllowed {
-		return c.recordDenial(p, name, packet.CodeNotAuthorized, event.DeniedPublish+event.ByBackEnd+string(answer))
+		return denial{code: c.recordDenial(p, name, packet.CodeNotAuthorized, event.DeniedPublish+event.ByBackEnd+string(answer))}
 	}
 	if p.Retain && len(p.Payload) == 0 {
 		c.recordPublish(event.Clear, p, name, packet.CodeSuccess, "")
 	}
-	return packet.CodeSuccess
+	return denial{}
 }
 
 // refusePublish counts a PUBLISH that the client may not send. It returns the error that ends
 // the connection, if Config.DisconnectDenied asks for that.
-func (c *conn) refusePublish(code packet.Code) error {
-	if code == packet.CodeQuotaExceeded {
+func (c *conn) refusePublish(d denial) error {
+	if d.code == packet.CodeQuotaExceeded {
 		c.broker.metrics.publishRefused[refusedTooLarge].Add(1)
 		return nil
 	}
@@ -228,11 +239,7 @@ func (c *conn) refusePublish(code packet.Code) error {
 	if !c.broker.config.DisconnectDenied {
 		return nil
 	}
-	reason := "not authorized to publish to this topic"
-	if code == packet.CodeTopicNameInvalid {
-		reason = reasonReservedTopic
-	}
-	return &packet.Error{Code: code, Packet: packet.TypePublish, Reason: reason}
+	return d.asError()
 }
 
 // copyMessage returns the message of s.publish, in memory of its own.
@@ -247,17 +254,17 @@ func (c *conn) copyMessage(s *scratch, name string) *shoalpb.Message {
 }
 
 // publishWithAck lets the session record a message of QoS 1 or 2 and hands the message to the Link.
-// publish_ack.go handles the Link's answer. A message that code refuses is recorded too, because
+// publish_ack.go handles the Link's answer. A message that is denied is recorded too, because
 // its answer must wait for the answers to earlier messages.
 //
 // Most messages concern only transient subscribers: see session.Link.Pass. If they are on this
 // node, and no earlier message waits for its answer, this one need not wait either: see batchedAcks.
-func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span event.Span) error {
+func (c *conn) publishWithAck(s *scratch, name string, denied denial, span event.Span) error {
 	p := &s.publish
 	qos, id := uint8(p.QoS), p.PacketID
 	s.withAck++
 	c.accepted.beginLinkPath()
-	pass := !code.Failed() && span == nil && !s.isWatched && (qos == 1 || !c.accepted.durable)
+	pass := !denied.code.Failed() && span == nil && !s.isWatched && (qos == 1 || !c.accepted.durable)
 	published := s.takeTimestamp()
 	if pass {
 		message.Fill(&s.message, p, name, c.accepted.clientID)
@@ -310,8 +317,8 @@ func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span ev
 		a.endSpan(spanFailure(packet.CodeReceiveMaximumExceeded))
 		return &packet.Error{Code: packet.CodeReceiveMaximumExceeded, Packet: packet.TypePublish, Reason: "receive maximum exceeded"}
 	case session.InboundNew:
-		if code.Failed() {
-			return c.denyPublish(p.Dup, a, token, code)
+		if denied.code.Failed() {
+			return c.denyPublish(p.Dup, a, token, denied)
 		}
 		if pass && qos == 1 {
 			switch c.accepted.link.Pass(&s.message, c, token) {
@@ -331,13 +338,13 @@ func (c *conn) publishWithAck(s *scratch, name string, code packet.Code, span ev
 
 // denyPublish answers a PUBLISH that is refused: with the Reason Code in MQTT 5, and with a
 // normal acknowledgement in MQTT 3, which has no codes.
-func (c *conn) denyPublish(dup bool, a pendingAck, token session.Token, code packet.Code) error {
-	if err := c.refusePublish(code); err != nil {
-		a.endSpan(spanFailure(code))
+func (c *conn) denyPublish(dup bool, a pendingAck, token session.Token, d denial) error {
+	if err := c.refusePublish(d); err != nil {
+		a.endSpan(spanFailure(d.code))
 		return err
 	}
 	if c.format.version == packet.V5 {
-		a.code = code
+		a.code, a.reason = d.code, d.reason
 	}
 	if dup && a.qos == 2 && c.accepted.durable && a.code.Failed() {
 		// An earlier connection may have begun the exchange while it was allowed. The client

@@ -64,6 +64,8 @@ type pendingAck struct {
 	qos  uint8
 	id   uint16
 	code packet.Code
+	// reason is the Reason String, if it has one.
+	reason string
 	// recorded: the session recorded the message and must be told when it is answered.
 	recorded   bool
 	size       int           // bytes of the message
@@ -134,7 +136,7 @@ func (c *conn) publishDone(a pendingAck, token session.Token, err error) {
 			a.endSpan(err.Error())
 			a.span = nil
 		}
-		a.code = code
+		a.code, a.reason = code, ""
 	}
 	in := c.incoming
 	order := in.order(a.qos)
@@ -254,7 +256,7 @@ func (c *conn) handleTransientPubrels(ids []uint16) {
 			in.Completed(id, true)
 			known = append(known, id)
 		case session.InboundUnknown:
-			c.appendAck(packet.TypePubcomp, id, packet.CodePacketIdentifierNotFound)
+			c.appendAck(packet.TypePubcomp, id, packet.CodePacketIdentifierNotFound, "")
 		}
 	}
 	c.appendAcks(packet.TypePubcomp, known)
@@ -280,7 +282,7 @@ func (c *conn) sendReadyAcks(in *incoming, order *session.AckOrder[pendingAck]) 
 		if a.qos == 2 {
 			t = packet.TypePubrec
 		}
-		c.appendAck(t, a.id, a.code)
+		c.appendAck(t, a.id, a.code, a.reason)
 	}
 	c.resumePending()
 	c.resumePublisher()
@@ -296,7 +298,7 @@ func (c *conn) handleDurablePubrel(id uint16) {
 	}
 	result := c.ensureIncoming().session.Pubrel(id)
 	if result == session.InboundUnknown {
-		c.appendAck(packet.TypePubcomp, id, packet.CodePacketIdentifierNotFound)
+		c.appendAck(packet.TypePubcomp, id, packet.CodePacketIdentifierNotFound, "")
 	}
 	c.unlock()
 	if result == session.InboundKnown || result == session.InboundAsk {
@@ -323,6 +325,6 @@ func (c *conn) pubrelDone(id uint16, known bool, err error) {
 	if !c.incoming.session.Completed(id, known) {
 		code = packet.CodePacketIdentifierNotFound
 	}
-	c.appendAck(packet.TypePubcomp, id, code)
+	c.appendAck(packet.TypePubcomp, id, code, "")
 	c.resumePending()
 }
