@@ -27,8 +27,10 @@ const (
 	// MaxSubscriptions is how many subscriptions to histories a session may have. Each reads for itself.
 	MaxSubscriptions = 16
 
-	// DefaultBytes limits a history whose definition names neither a size nor an age.
-	DefaultBytes = 1 << 30
+	// DefaultBytes limits a history whose definition names neither a size nor an age. Nobody has chosen that limit, so it
+	// deletes no unread message. Its odd byte tells it from a chosen 1GiB, wherever a definition travels. Shards apply it, so
+	// it must never change.
+	DefaultBytes = 1<<30 + 1
 	// UnlimitedBytes stands for no limit of the size. It is the highest limit, so older nodes apply it correctly.
 	UnlimitedBytes = 1 << 50
 

@@ -42,6 +42,11 @@ func (h *history) unreadBytes() uint64 {
 // mayEvict reports whether a shortage may remove the oldest part of h.
 func (h *history) mayEvict() bool { return h.spool.Bytes() > h.unreadBytes() }
 
+// keepsUnread reports whether the limit of size stops at the pin of h, as a shortage does.
+func (m *machine) keepsUnread(h *history) bool {
+	return m.rules.DefaultSizeKeepsUnread && h.state.Definition.MaxBytes == names.DefaultBytes
+}
+
 func (h *history) unreadName() string { return h.session.client + unreadSuffix }
 
 // holdings returns what h takes of the disks: as a history, and as a queue that is an owner of its own.
@@ -203,7 +208,7 @@ func (m *machine) lowestPin(h *history, readers []*shoalpb.HistoryPin, now uint6
 func (m *machine) shortageOf(h *history) (limit shoalpb.Limit, isOverfull bool) {
 	unread := h.unreadBytes()
 	// A history is never short whose readers keep up, or whose own limit makes room for each new part.
-	if unread <= h.spool.OpenBytes() || h.spool.Bytes()+m.partBytesOf(h) > h.state.Definition.MaxBytes {
+	if unread <= h.spool.OpenBytes() || h.spool.Bytes()+m.partBytesOf(h) > h.state.Definition.MaxBytes && !m.keepsUnread(h) {
 		return "", false
 	}
 	most := m.queues.SpoolSizes().MaxParts()

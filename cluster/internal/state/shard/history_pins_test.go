@@ -3,6 +3,7 @@ package shard
 import (
 	"testing"
 
+	names "github.com/shoalmq/shoal/broker/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -84,5 +85,34 @@ func TestTenantPinsNoHistory(t *testing.T) {
 	f.replay(c)
 	if all, shown := f.m.counters.Overtaken, f.m.sessions.byClient[client].extra.dropped; all != 200 || shown != 1 {
 		t.Errorf("%d messages count as lost, and the session shows %d", all, shown)
+	}
+}
+
+// TestDefaultSizeKeepsUnread: nobody has chosen that limit, so only a shortage bounds the unread part, and stops its publishers.
+func TestDefaultSizeKeepsUnread(t *testing.T) {
+	if testing.Short() {
+		t.Skip("stores a GiB")
+	}
+	const size, beyond = 4 << 20, 4
+	f := pinnedFixture(t, names.DefaultBytes)
+	f.padding = size
+	for range names.DefaultBytes/size + beyond {
+		f.publish("t", 1)
+		save(t, f.m, f.rows)
+	}
+	if h := f.info("h"); h.First > 100 || h.First < 90 || len(f.stops()) > 0 {
+		t.Fatalf("the history begins at %d, and has the stops %v", h.First, f.stops())
+	}
+	var cursors []*shoalpb.HistoryCursor
+	f.m.Cursors("app", func(_ string, c *shoalpb.HistoryCursor) { cursors = append(cursors, c) })
+	if u := f.m.Unread(cursors, 0)[0]; !u.ByDisk {
+		t.Errorf("the forecast is by max-bytes: %v", u)
+	}
+	if f.setRoom(1, 0); len(f.stops()) != 1 {
+		t.Errorf("in a shortage, the stops are %v", f.stops())
+	}
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(nil, true, 0)})
+	if h := f.info("h"); h.Bytes > names.DefaultBytes || h.Bytes < names.DefaultBytes-2*size {
+		t.Errorf("without readers it has %d bytes", h.Bytes)
 	}
 }

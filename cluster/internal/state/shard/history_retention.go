@@ -67,7 +67,7 @@ func (m *machine) trimHistories() {
 		for h.nextExpiry() <= m.now.Clock {
 			m.removeOldest(h, &h.state.RemovedForAge)
 		}
-		for h.spool.Bytes() > h.state.Definition.MaxBytes {
+		for h.spool.Bytes() > h.state.Definition.MaxBytes && (h.mayEvict() || !m.keepsUnread(h)) {
 			m.removeOldest(h, &h.state.RemovedForSize)
 		}
 	}

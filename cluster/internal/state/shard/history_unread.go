@@ -44,9 +44,13 @@ func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*
 	var outline spool.Outline
 	var d *shoalpb.HistoryDefinition
 	var maxBytes, diskBytes uint64
+	var keptFrom *shoalpb.HistoryPin                   // the limit of size stops there
 	if h := m.findHistory(cursors[0].Name); h != nil { // otherwise no step has a part
 		outline, d = h.spool.Outline(), h.state.Definition
 		maxBytes, diskBytes = cmp.Or(d.MaxBytes, shoalpb.NoLimit), m.historyDiskRoom(h)
+		if m.keepsUnread(h) {
+			keptFrom = h.pin.row
+		}
 	}
 	for _, from := range cursors {
 		if from.Name != cursors[0].Name {
@@ -61,6 +65,9 @@ func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*
 		rest, beyond := outline.Rest(c.Offset), restBeyond(outline, c)
 		u.Messages, u.Bytes, u.AgeMs = quota.Free(rest.Records, beyond.Records), quota.Free(rest.Bytes, beyond.Bytes), quota.Free(now, rest.At)
 		u.LagBytes, u.KeptBytes, u.MaxBytes, u.ByDisk = rest.Bytes, rest.WholeBytes, min(maxBytes, diskBytes), diskBytes < maxBytes
+		if keptFrom != nil && keptFrom.Offset <= c.Offset {
+			u.MaxBytes, u.ByDisk = diskBytes, true
+		}
 		u.MaxAgeMs, u.AgeLeftMs = d.MaxAgeMs, quota.Free(d.MaxAgeMs, quota.Free(now, step.Part.MaxAt))
 	}
 	return list

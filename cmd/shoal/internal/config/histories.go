@@ -19,7 +19,7 @@ type History struct {
 	Name       string          `yaml:"name" doc:"its name in commands and subscriptions"`
 	Topics     []string        `yaml:"topics,omitempty" doc:"the Topic Filters whose messages it keeps"`
 	MaxAge     Duration        `yaml:"max-age,omitempty" doc:"retention: how long a message is kept; no limit if missing"`
-	MaxBytes   SizeOrUnlimited `yaml:"max-bytes,omitempty" doc:"maximum size of its messages before compression, or unlimited; if missing, unlimited with a max-age and 1GiB without"`
+	MaxBytes   SizeOrUnlimited `yaml:"max-bytes,omitempty" doc:"maximum size of its messages before compression, or unlimited; if missing, unlimited with a max-age and otherwise 1GiB and all that is unread"`
 	Device     []string        `yaml:"device,omitempty" doc:"paths in payloads, such as deviceId, of which the first present one names the device of a reading; deviceId+ch is two members together"`
 	Time       []string        `yaml:"time,omitempty" doc:"paths in payloads, such as ts, of which the first present one says when a reading was taken"`
 	TimeFormat string          `yaml:"time-format,omitempty" doc:"form of these times, such as '%d.%m.%Y %H:%M:%S', or unix, unix-ms, unix-us or unix-ns"`

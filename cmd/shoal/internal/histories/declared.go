@@ -55,9 +55,9 @@ func (n *note) differsFrom(d *Definition) bool {
 	return n.MaxBytes != d.MaxBytes || !proto.Equal(n.Row(), d.Row())
 }
 
-// withFormerDefault returns d as releases before 0.9.0 have stored it: without a size, it had DefaultBytes.
+// withFormerDefault returns d as earlier releases may have stored it: without a size, it had 1GiB.
 func withFormerDefault(d Definition) *Definition {
-	d.MaxBytes = cmp.Or(d.MaxBytes, history.DefaultBytes)
+	d.MaxBytes = cmp.Or(d.MaxBytes, 1<<30)
 	return &d
 }
 

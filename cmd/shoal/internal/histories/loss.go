@@ -36,6 +36,9 @@ func (s *Service) countLost(ctx context.Context, i *shoalpb.HistoryInfo, want *s
 	}
 	now := i.State.Definition
 	isSmaller, isShorter := want.MaxBytes < now.MaxBytes, want.MaxAgeMs != 0 && (now.MaxAgeMs == 0 || want.MaxAgeMs < now.MaxAgeMs)
+	if now.MaxBytes == history.DefaultBytes { // unread messages may lie beyond any limit
+		isSmaller = want.MaxBytes != now.MaxBytes
+	}
 	if !isSmaller && !isShorter {
 		return 0, nil
 	}

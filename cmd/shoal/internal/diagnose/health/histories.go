@@ -83,6 +83,8 @@ func maxAgeText(d time.Duration) string {
 func maxBytesText(n uint64) string {
 	if n == history.UnlimitedBytes {
 		return "unlimited"
+	} else if n == history.DefaultBytes {
+		return "1GiB (default)"
 	}
 	return value.SizeText(int64(n))
 }

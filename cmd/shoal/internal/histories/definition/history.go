@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,7 +19,7 @@ type History struct {
 	Topics []string `json:"topics"`
 	// MaxAgeSeconds: absent or 0 for no limit.
 	MaxAgeSeconds uint64 `json:"max_age_seconds,omitempty"`
-	// MaxBytes is the limit for its messages before compression. 2^50 (1125899906842624) stands for no limit. Absent or 0 for no limit if it has a max_age_seconds, otherwise for 1 GiB.
+	// MaxBytes is the limit for its messages before compression. 2^50 (1125899906842624) stands for no limit. Absent or 0 for no limit if it has a max_age_seconds, otherwise for 2^30 + 1, which stands for 1 GiB and all that is unread.
 	MaxBytes uint64 `json:"max_bytes,omitempty"`
 	Keys
 }
@@ -47,6 +48,17 @@ func (d *History) DefaultBytes() uint64 {
 		return history.UnlimitedBytes
 	}
 	return history.DefaultBytes
+}
+
+// BytesText returns a MaxBytes for people.
+func BytesText(bytes uint64) string {
+	switch bytes {
+	case history.UnlimitedBytes:
+		return "unlimited"
+	case history.DefaultBytes:
+		return "1GiB (default)"
+	}
+	return value.SizeText(int64(bytes))
 }
 
 // Row returns d as a shard stores it. Definitions that mean the same have equal rows.

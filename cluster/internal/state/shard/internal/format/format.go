@@ -111,10 +111,11 @@ type Rules struct {
 
 	// Histories.
 
-	HistoryGaps    bool // a history remembers where its offsets have jumped
-	ReadersLimited bool // readers count for the number and the memory of subscriptions
-	CountsUnread   bool // a removed history and an ended session leave what is needed to count unread messages
-	HistoryPeriods bool // a history remembers when it got and lost each filter, and when it was interrupted
+	HistoryGaps            bool // a history remembers where its offsets have jumped
+	ReadersLimited         bool // readers count for the number and the memory of subscriptions
+	CountsUnread           bool // a removed history and an ended session leave what is needed to count unread messages
+	DefaultSizeKeepsUnread bool // the limit of size that nobody has chosen stops at a pin
+	HistoryPeriods         bool // a history remembers when it got and lost each filter, and when it was interrupted
 
 	// Backups.
 
@@ -220,5 +221,7 @@ func RulesOf(format uint32) Rules {
 		Tenants:              format >= logformat.FormatShortages,
 		RefusesWholeMessages: format >= logformat.FormatShortages,
 		HistoryPeriods:       format >= logformat.FormatShortages,
+
+		DefaultSizeKeepsUnread: format >= logformat.FormatStops,
 	}
 }
