@@ -2238,6 +2238,36 @@ func (m *ConnectorState) findUnknown() string {
 			return name
 		}
 	}
+	if m.Outage != nil {
+		if name := m.Outage.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *BridgeOutage) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "BridgeOutage"
+	}
+	for _, x := range m.Rules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *BridgeRule) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "BridgeRule"
+	}
 	return ""
 }
 
@@ -2280,6 +2310,11 @@ func (m *ConnectorCommand) findUnknown() string {
 	}
 	if m.Former != nil {
 		if name := m.Former.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.Outage != nil {
+		if name := m.Outage.findUnknown(); name != "" {
 			return name
 		}
 	}

@@ -6201,7 +6201,9 @@ type DiskSpace struct {
 	// history_capacity is capacity for histories, which use even a small disk.
 	HistoryCapacity uint64 `protobuf:"varint,3,opt,name=history_capacity,json=historyCapacity,proto3" json:"history_capacity,omitempty"`
 	// room, of format 15, takes the place of both. It is for heads, tails and histories together.
-	Room          *uint64 `protobuf:"varint,4,opt,name=room,proto3,oneof" json:"room,omitempty"`
+	Room *uint64 `protobuf:"varint,4,opt,name=room,proto3,oneof" json:"room,omitempty"`
+	// size, of format 20, is that of the file system; 0 if it is unknown.
+	Size          uint64 `protobuf:"varint,5,opt,name=size,proto3" json:"size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6260,6 +6262,13 @@ func (x *DiskSpace) GetHistoryCapacity() uint64 {
 func (x *DiskSpace) GetRoom() uint64 {
 	if x != nil && x.Room != nil {
 		return *x.Room
+	}
+	return 0
+}
+
+func (x *DiskSpace) GetSize() uint64 {
+	if x != nil {
+		return x.Size
 	}
 	return 0
 }
@@ -6968,12 +6977,13 @@ const file_peer_proto_rawDesc = "" +
 	"QueueRange\x12\x1a\n" +
 	"\bmessages\x18\x01 \x01(\x04R\bmessages\x12\x17\n" +
 	"\afrom_ms\x18\x02 \x01(\x03R\x06fromMs\x12\x13\n" +
-	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"\xa2\x01\n" +
+	"\x05to_ms\x18\x03 \x01(\x03R\x04toMs\"\xb6\x01\n" +
 	"\tDiskSpace\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12,\n" +
 	"\x06shards\x18\x02 \x03(\v2\x14.shoal.v1.ShardSpaceR\x06shards\x12)\n" +
 	"\x10history_capacity\x18\x03 \x01(\x04R\x0fhistoryCapacity\x12\x17\n" +
-	"\x04room\x18\x04 \x01(\x04H\x00R\x04room\x88\x01\x01B\a\n" +
+	"\x04room\x18\x04 \x01(\x04H\x00R\x04room\x88\x01\x01\x12\x12\n" +
+	"\x04size\x18\x05 \x01(\x04R\x04sizeB\a\n" +
 	"\x05_room\"\xc4\x01\n" +
 	"\n" +
 	"ShardSpace\x12\x14\n" +

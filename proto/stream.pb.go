@@ -295,6 +295,8 @@ const (
 	ConnectorCommand_ACTION_END_OVERLAP ConnectorCommand_Action = 16
 	// From the owner, of format 19. It sets limits.reserved, and leaves the other limits.
 	ConnectorCommand_ACTION_RESERVE ConnectorCommand_Action = 17
+	// From the owner of a bridge, of format 20. It sets outage, or removes it.
+	ConnectorCommand_ACTION_OUTAGE ConnectorCommand_Action = 18
 )
 
 // Enum value maps for ConnectorCommand_Action.
@@ -318,6 +320,7 @@ var (
 		15: "ACTION_REWIND",
 		16: "ACTION_END_OVERLAP",
 		17: "ACTION_RESERVE",
+		18: "ACTION_OUTAGE",
 	}
 	ConnectorCommand_Action_value = map[string]int32{
 		"ACTION_NONE":        0,
@@ -338,6 +341,7 @@ var (
 		"ACTION_REWIND":      15,
 		"ACTION_END_OVERLAP": 16,
 		"ACTION_RESERVE":     17,
+		"ACTION_OUTAGE":      18,
 	}
 )
 
@@ -365,7 +369,7 @@ func (x ConnectorCommand_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ConnectorCommand_Action.Descriptor instead.
 func (ConnectorCommand_Action) EnumDescriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34, 0}
+	return file_stream_proto_rawDescGZIP(), []int{36, 0}
 }
 
 // Entry is the data of one raft log entry of any group. Entries of an unknown
@@ -3606,7 +3610,11 @@ type ConnectorState struct {
 	// bridge continues; empty for none.
 	FirstCluster string `protobuf:"bytes,12,opt,name=first_cluster,json=firstCluster,proto3" json:"first_cluster,omitempty"`
 	// overlap, of format 16, is set while the connector finishes a history that its subscriptions have replaced.
-	Overlap       *ConnectorOverlap `protobuf:"bytes,13,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	Overlap *ConnectorOverlap `protobuf:"bytes,13,opt,name=overlap,proto3" json:"overlap,omitempty"`
+	// outage, of format 20, is set while a bridge is not connected whose rules drop messages.
+	Outage *BridgeOutage `protobuf:"bytes,14,opt,name=outage,proto3" json:"outage,omitempty"`
+	// left_out, of format 20, counts the messages that outages have kept out of the queue.
+	LeftOut       uint64 `protobuf:"varint,15,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3732,6 +3740,137 @@ func (x *ConnectorState) GetOverlap() *ConnectorOverlap {
 	return nil
 }
 
+func (x *ConnectorState) GetOutage() *BridgeOutage {
+	if x != nil {
+		return x.Outage
+	}
+	return nil
+}
+
+func (x *ConnectorState) GetLeftOut() uint64 {
+	if x != nil {
+		return x.LeftOut
+	}
+	return 0
+}
+
+// BridgeOutage says which messages a bridge would drop after it has connected again.
+type BridgeOutage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Of rules, the first that fits a topic counts.
+	Rules []*BridgeRule `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	// sent_hi is the highest entry that the other broker may know.
+	SentHi        uint64 `protobuf:"varint,2,opt,name=sent_hi,json=sentHi,proto3" json:"sent_hi,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BridgeOutage) Reset() {
+	*x = BridgeOutage{}
+	mi := &file_stream_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BridgeOutage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BridgeOutage) ProtoMessage() {}
+
+func (x *BridgeOutage) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BridgeOutage.ProtoReflect.Descriptor instead.
+func (*BridgeOutage) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *BridgeOutage) GetRules() []*BridgeRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *BridgeOutage) GetSentHi() uint64 {
+	if x != nil {
+		return x.SentHi
+	}
+	return 0
+}
+
+// BridgeRule fits the topics that match filter and begin with prefix.
+type BridgeRule struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Filter string                 `protobuf:"bytes,1,opt,name=filter,proto3" json:"filter,omitempty"`
+	Prefix string                 `protobuf:"bytes,2,opt,name=prefix,proto3" json:"prefix,omitempty"`
+	// Messages with a QoS below kept_qos are dropped: 0 keeps all, and 3 none.
+	KeptQos       uint32 `protobuf:"varint,3,opt,name=kept_qos,json=keptQos,proto3" json:"kept_qos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BridgeRule) Reset() {
+	*x = BridgeRule{}
+	mi := &file_stream_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BridgeRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BridgeRule) ProtoMessage() {}
+
+func (x *BridgeRule) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BridgeRule.ProtoReflect.Descriptor instead.
+func (*BridgeRule) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *BridgeRule) GetFilter() string {
+	if x != nil {
+		return x.Filter
+	}
+	return ""
+}
+
+func (x *BridgeRule) GetPrefix() string {
+	if x != nil {
+		return x.Prefix
+	}
+	return ""
+}
+
+func (x *BridgeRule) GetKeptQos() uint32 {
+	if x != nil {
+		return x.KeptQos
+	}
+	return 0
+}
+
 // ConnectorNote is something that the owner of a connector has learned from a message, and that
 // later owners need. The shard does not read it.
 type ConnectorNote struct {
@@ -3744,7 +3883,7 @@ type ConnectorNote struct {
 
 func (x *ConnectorNote) Reset() {
 	*x = ConnectorNote{}
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3895,7 @@ func (x *ConnectorNote) String() string {
 func (*ConnectorNote) ProtoMessage() {}
 
 func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[33]
+	mi := &file_stream_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3908,7 @@ func (x *ConnectorNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorNote.ProtoReflect.Descriptor instead.
 func (*ConnectorNote) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{33}
+	return file_stream_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConnectorNote) GetKey() string {
@@ -3814,14 +3953,15 @@ type ConnectorCommand struct {
 	History *HistoryCursor `protobuf:"bytes,17,opt,name=history,proto3" json:"history,omitempty"`
 	// former, of format 16, is the history that the connector has read so far; empty if that does not exist. What it has
 	// up to there is read with the former filters, before anything else.
-	Former        *HistoryMark `protobuf:"bytes,18,opt,name=former,proto3" json:"former,omitempty"`
+	Former        *HistoryMark  `protobuf:"bytes,18,opt,name=former,proto3" json:"former,omitempty"`
+	Outage        *BridgeOutage `protobuf:"bytes,19,opt,name=outage,proto3" json:"outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectorCommand) Reset() {
 	*x = ConnectorCommand{}
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3833,7 +3973,7 @@ func (x *ConnectorCommand) String() string {
 func (*ConnectorCommand) ProtoMessage() {}
 
 func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[34]
+	mi := &file_stream_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3846,7 +3986,7 @@ func (x *ConnectorCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorCommand.ProtoReflect.Descriptor instead.
 func (*ConnectorCommand) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{34}
+	return file_stream_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ConnectorCommand) GetClient() string {
@@ -3975,6 +4115,13 @@ func (x *ConnectorCommand) GetFormer() *HistoryMark {
 	return nil
 }
 
+func (x *ConnectorCommand) GetOutage() *BridgeOutage {
+	if x != nil {
+		return x.Outage
+	}
+	return nil
+}
+
 // ConnectorEntry is an entry of one of a connector's two queues.
 type ConnectorEntry struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3986,7 +4133,7 @@ type ConnectorEntry struct {
 
 func (x *ConnectorEntry) Reset() {
 	*x = ConnectorEntry{}
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3998,7 +4145,7 @@ func (x *ConnectorEntry) String() string {
 func (*ConnectorEntry) ProtoMessage() {}
 
 func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[35]
+	mi := &file_stream_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4011,7 +4158,7 @@ func (x *ConnectorEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorEntry.ProtoReflect.Descriptor instead.
 func (*ConnectorEntry) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{35}
+	return file_stream_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConnectorEntry) GetSeq() uint64 {
@@ -4041,7 +4188,7 @@ type RejectedMessage struct {
 
 func (x *RejectedMessage) Reset() {
 	*x = RejectedMessage{}
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4053,7 +4200,7 @@ func (x *RejectedMessage) String() string {
 func (*RejectedMessage) ProtoMessage() {}
 
 func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[36]
+	mi := &file_stream_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4066,7 +4213,7 @@ func (x *RejectedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RejectedMessage.ProtoReflect.Descriptor instead.
 func (*RejectedMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{36}
+	return file_stream_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RejectedMessage) GetMessage() *Message {
@@ -4114,7 +4261,7 @@ type RouteChange struct {
 
 func (x *RouteChange) Reset() {
 	*x = RouteChange{}
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4273,7 @@ func (x *RouteChange) String() string {
 func (*RouteChange) ProtoMessage() {}
 
 func (x *RouteChange) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[37]
+	mi := &file_stream_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4286,7 @@ func (x *RouteChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteChange.ProtoReflect.Descriptor instead.
 func (*RouteChange) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{37}
+	return file_stream_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RouteChange) GetFilter() string {
@@ -4218,7 +4365,7 @@ type Tick struct {
 
 func (x *Tick) Reset() {
 	*x = Tick{}
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4230,7 +4377,7 @@ func (x *Tick) String() string {
 func (*Tick) ProtoMessage() {}
 
 func (x *Tick) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[38]
+	mi := &file_stream_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4243,7 +4390,7 @@ func (x *Tick) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tick.ProtoReflect.Descriptor instead.
 func (*Tick) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{38}
+	return file_stream_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Tick) GetWallMs() uint64 {
@@ -4292,7 +4439,7 @@ type ClockReading struct {
 
 func (x *ClockReading) Reset() {
 	*x = ClockReading{}
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4304,7 +4451,7 @@ func (x *ClockReading) String() string {
 func (*ClockReading) ProtoMessage() {}
 
 func (x *ClockReading) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[39]
+	mi := &file_stream_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4317,7 +4464,7 @@ func (x *ClockReading) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClockReading.ProtoReflect.Descriptor instead.
 func (*ClockReading) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{39}
+	return file_stream_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ClockReading) GetNode() string {
@@ -4412,7 +4559,7 @@ type Page struct {
 
 func (x *Page) Reset() {
 	*x = Page{}
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4424,7 +4571,7 @@ func (x *Page) String() string {
 func (*Page) ProtoMessage() {}
 
 func (x *Page) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[40]
+	mi := &file_stream_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4437,7 +4584,7 @@ func (x *Page) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Page.ProtoReflect.Descriptor instead.
 func (*Page) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{40}
+	return file_stream_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Page) GetClient() string {
@@ -4531,7 +4678,7 @@ type Live struct {
 
 func (x *Live) Reset() {
 	*x = Live{}
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4543,7 +4690,7 @@ func (x *Live) String() string {
 func (*Live) ProtoMessage() {}
 
 func (x *Live) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[41]
+	mi := &file_stream_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4556,7 +4703,7 @@ func (x *Live) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Live.ProtoReflect.Descriptor instead.
 func (*Live) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{41}
+	return file_stream_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Live) GetClient() string {
@@ -4618,14 +4765,17 @@ type ShardLimits struct {
 	Tails             uint64 `protobuf:"varint,18,opt,name=tails,proto3" json:"tails,omitempty"`
 	QueuedCountsTails bool   `protobuf:"varint,19,opt,name=queued_counts_tails,json=queuedCountsTails,proto3" json:"queued_counts_tails,omitempty"`
 	// auto_policy, of format 19, says what QUEUE_POLICY_DEFAULT means.
-	AutoPolicy    bool `protobuf:"varint,20,opt,name=auto_policy,json=autoPolicy,proto3" json:"auto_policy,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AutoPolicy bool `protobuf:"varint,20,opt,name=auto_policy,json=autoPolicy,proto3" json:"auto_policy,omitempty"`
+	// auto_retained_bytes, of format 20, is set unless somebody has chosen retained_bytes. The shard then
+	// decides that: see shard.Limits.
+	AutoRetainedBytes uint64 `protobuf:"varint,21,opt,name=auto_retained_bytes,json=autoRetainedBytes,proto3" json:"auto_retained_bytes,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ShardLimits) Reset() {
 	*x = ShardLimits{}
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4637,7 +4787,7 @@ func (x *ShardLimits) String() string {
 func (*ShardLimits) ProtoMessage() {}
 
 func (x *ShardLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[42]
+	mi := &file_stream_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4650,7 +4800,7 @@ func (x *ShardLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardLimits.ProtoReflect.Descriptor instead.
 func (*ShardLimits) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{42}
+	return file_stream_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ShardLimits) GetQueueMessages() uint64 {
@@ -4793,6 +4943,13 @@ func (x *ShardLimits) GetAutoPolicy() bool {
 	return false
 }
 
+func (x *ShardLimits) GetAutoRetainedBytes() uint64 {
+	if x != nil {
+		return x.AutoRetainedBytes
+	}
+	return 0
+}
+
 // Budget, of format 13, says how many entries the queues of a shard may have, given
 // what the other shards have.
 type Budget struct {
@@ -4808,7 +4965,7 @@ type Budget struct {
 
 func (x *Budget) Reset() {
 	*x = Budget{}
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4820,7 +4977,7 @@ func (x *Budget) String() string {
 func (*Budget) ProtoMessage() {}
 
 func (x *Budget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[43]
+	mi := &file_stream_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4833,7 +4990,7 @@ func (x *Budget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Budget.ProtoReflect.Descriptor instead.
 func (*Budget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{43}
+	return file_stream_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Budget) GetQueued() uint64 {
@@ -4870,7 +5027,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4882,7 +5039,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[44]
+	mi := &file_stream_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4895,7 +5052,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{44}
+	return file_stream_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -4968,7 +5125,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4980,7 +5137,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[45]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4993,7 +5150,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{45}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -5029,7 +5186,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5041,7 +5198,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5054,7 +5211,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -5115,7 +5272,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5127,7 +5284,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5140,7 +5297,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Load) GetBackup() string {
@@ -5253,7 +5410,7 @@ type LoadFile struct {
 
 func (x *LoadFile) Reset() {
 	*x = LoadFile{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5422,7 @@ func (x *LoadFile) String() string {
 func (*LoadFile) ProtoMessage() {}
 
 func (x *LoadFile) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5435,7 @@ func (x *LoadFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadFile.ProtoReflect.Descriptor instead.
 func (*LoadFile) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *LoadFile) GetClient() string {
@@ -5349,7 +5506,7 @@ type FileSummary struct {
 
 func (x *FileSummary) Reset() {
 	*x = FileSummary{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5361,7 +5518,7 @@ func (x *FileSummary) String() string {
 func (*FileSummary) ProtoMessage() {}
 
 func (x *FileSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5374,7 +5531,7 @@ func (x *FileSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSummary.ProtoReflect.Descriptor instead.
 func (*FileSummary) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FileSummary) GetRecords() uint64 {
@@ -5452,7 +5609,7 @@ type FileMark struct {
 
 func (x *FileMark) Reset() {
 	*x = FileMark{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5464,7 +5621,7 @@ func (x *FileMark) String() string {
 func (*FileMark) ProtoMessage() {}
 
 func (x *FileMark) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5477,7 +5634,7 @@ func (x *FileMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileMark.ProtoReflect.Descriptor instead.
 func (*FileMark) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FileMark) GetIsQos0() bool {
@@ -5512,7 +5669,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5524,7 +5681,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5537,7 +5694,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -5566,7 +5723,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5578,7 +5735,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5591,7 +5748,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -5644,7 +5801,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5656,7 +5813,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5669,7 +5826,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5785,7 +5942,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5797,7 +5954,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5810,7 +5967,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -5852,7 +6009,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5864,7 +6021,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5877,7 +6034,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -5906,7 +6063,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5918,7 +6075,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5931,7 +6088,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -5967,7 +6124,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5979,7 +6136,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5992,7 +6149,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -6025,7 +6182,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6194,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6207,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -6109,7 +6266,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6121,7 +6278,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6134,7 +6291,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -6220,7 +6377,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6232,7 +6389,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6245,7 +6402,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -6283,7 +6440,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6295,7 +6452,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6308,7 +6465,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -6363,7 +6520,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6375,7 +6532,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6388,7 +6545,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -6469,7 +6626,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6481,7 +6638,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6494,7 +6651,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Relieve) GetClient() string {
@@ -6551,7 +6708,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6563,7 +6720,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6576,7 +6733,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Behind) GetShare() string {
@@ -6614,7 +6771,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6626,7 +6783,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6639,7 +6796,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -6695,7 +6852,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6707,7 +6864,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6720,7 +6877,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6754,7 +6911,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6766,7 +6923,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6779,7 +6936,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6826,7 +6983,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6838,7 +6995,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6851,7 +7008,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -6903,7 +7060,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6915,7 +7072,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6928,7 +7085,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -6986,7 +7143,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6998,7 +7155,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7011,7 +7168,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -7077,7 +7234,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7089,7 +7246,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7102,7 +7259,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -7195,7 +7352,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7207,7 +7364,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7220,7 +7377,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Owner) GetNode() string {
@@ -7257,7 +7414,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7269,7 +7426,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7282,7 +7439,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -7310,7 +7467,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7322,7 +7479,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7335,7 +7492,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{74}
+	return file_stream_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -7360,7 +7517,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7372,7 +7529,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7385,7 +7542,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{75}
+	return file_stream_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -7436,7 +7593,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7448,7 +7605,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7461,7 +7618,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{76}
+	return file_stream_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -7526,7 +7683,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7538,7 +7695,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7551,7 +7708,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{77}
+	return file_stream_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -7584,7 +7741,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7596,7 +7753,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7609,7 +7766,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{78}
+	return file_stream_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -7651,7 +7808,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7663,7 +7820,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7676,7 +7833,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{79}
+	return file_stream_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Cut) GetClient() string {
@@ -7709,7 +7866,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[80]
+	mi := &file_stream_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7721,7 +7878,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[80]
+	mi := &file_stream_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7734,7 +7891,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{80}
+	return file_stream_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7777,7 +7934,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[81]
+	mi := &file_stream_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7789,7 +7946,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[81]
+	mi := &file_stream_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7802,7 +7959,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{81}
+	return file_stream_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -8128,7 +8285,7 @@ const file_stream_proto_rawDesc = "" +
 	"\fshare_window\x18\v \x01(\rR\vshareWindow\x12\x17\n" +
 	"\x04loan\x18\f \x01(\rH\x00R\x04loan\x88\x01\x01\x12!\n" +
 	"\fpassed_edits\x18\r \x03(\x04R\vpassedEditsB\a\n" +
-	"\x05_loan\"\xcd\x03\n" +
+	"\x05_loan\"\x98\x04\n" +
 	"\x0eConnectorState\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x1e\n" +
 	"\n" +
@@ -8145,10 +8302,20 @@ const file_stream_proto_rawDesc = "" +
 	" \x03(\v2\x17.shoal.v1.ConnectorNoteR\x05notes\x12\x1a\n" +
 	"\bexcluded\x18\v \x03(\tR\bexcluded\x12#\n" +
 	"\rfirst_cluster\x18\f \x01(\tR\ffirstCluster\x124\n" +
-	"\aoverlap\x18\r \x01(\v2\x1a.shoal.v1.ConnectorOverlapR\aoverlap\"7\n" +
+	"\aoverlap\x18\r \x01(\v2\x1a.shoal.v1.ConnectorOverlapR\aoverlap\x12.\n" +
+	"\x06outage\x18\x0e \x01(\v2\x16.shoal.v1.BridgeOutageR\x06outage\x12\x19\n" +
+	"\bleft_out\x18\x0f \x01(\x04R\aleftOut\"S\n" +
+	"\fBridgeOutage\x12*\n" +
+	"\x05rules\x18\x01 \x03(\v2\x14.shoal.v1.BridgeRuleR\x05rules\x12\x17\n" +
+	"\asent_hi\x18\x02 \x01(\x04R\x06sentHi\"W\n" +
+	"\n" +
+	"BridgeRule\x12\x16\n" +
+	"\x06filter\x18\x01 \x01(\tR\x06filter\x12\x16\n" +
+	"\x06prefix\x18\x02 \x01(\tR\x06prefix\x12\x19\n" +
+	"\bkept_qos\x18\x03 \x01(\rR\akeptQos\"7\n" +
 	"\rConnectorNote\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value\"\xe7\a\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"\xaa\b\n" +
 	"\x10ConnectorCommand\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x129\n" +
 	"\x06action\x18\x02 \x01(\x0e2!.shoal.v1.ConnectorCommand.ActionR\x06action\x12\x12\n" +
@@ -8171,7 +8338,8 @@ const file_stream_proto_rawDesc = "" +
 	"\n" +
 	"keep_notes\x18\x10 \x01(\bR\tkeepNotes\x121\n" +
 	"\ahistory\x18\x11 \x01(\v2\x17.shoal.v1.HistoryCursorR\ahistory\x12-\n" +
-	"\x06former\x18\x12 \x01(\v2\x15.shoal.v1.HistoryMarkR\x06former\"\xe8\x02\n" +
+	"\x06former\x18\x12 \x01(\v2\x15.shoal.v1.HistoryMarkR\x06former\x12.\n" +
+	"\x06outage\x18\x13 \x01(\v2\x16.shoal.v1.BridgeOutageR\x06outage\"\xfb\x02\n" +
 	"\x06Action\x12\x0f\n" +
 	"\vACTION_NONE\x10\x00\x12\x11\n" +
 	"\rACTION_CREATE\x10\x01\x12\x10\n" +
@@ -8191,7 +8359,8 @@ const file_stream_proto_rawDesc = "" +
 	"\vACTION_NOTE\x10\x0e\x12\x11\n" +
 	"\rACTION_REWIND\x10\x0f\x12\x16\n" +
 	"\x12ACTION_END_OVERLAP\x10\x10\x12\x12\n" +
-	"\x0eACTION_RESERVE\x10\x11\"O\n" +
+	"\x0eACTION_RESERVE\x10\x11\x12\x11\n" +
+	"\rACTION_OUTAGE\x10\x12\"O\n" +
 	"\x0eConnectorEntry\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12+\n" +
 	"\amessage\x18\x02 \x01(\v2\x11.shoal.v1.MessageR\amessage\"k\n" +
@@ -8241,7 +8410,7 @@ const file_stream_proto_rawDesc = "" +
 	"\x04Live\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12+\n" +
-	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xbf\x05\n" +
+	"\amessage\x18\x03 \x01(\v2\x11.shoal.v1.MessageR\amessage\"\xef\x05\n" +
 	"\vShardLimits\x12%\n" +
 	"\x0equeue_messages\x18\x01 \x01(\x04R\rqueueMessages\x12\x1f\n" +
 	"\vqueue_bytes\x18\x02 \x01(\x04R\n" +
@@ -8271,7 +8440,8 @@ const file_stream_proto_rawDesc = "" +
 	"\x05tails\x18\x12 \x01(\x04R\x05tails\x12.\n" +
 	"\x13queued_counts_tails\x18\x13 \x01(\bR\x11queuedCountsTails\x12\x1f\n" +
 	"\vauto_policy\x18\x14 \x01(\bR\n" +
-	"autoPolicy\":\n" +
+	"autoPolicy\x12.\n" +
+	"\x13auto_retained_bytes\x18\x15 \x01(\x04R\x11autoRetainedBytes\":\n" +
 	"\x06Budget\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
 	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\xc7\x01\n" +
@@ -8549,7 +8719,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 82)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -8588,131 +8758,133 @@ var file_stream_proto_goTypes = []any{
 	(*Release)(nil),              // 34: shoal.v1.Release
 	(*Ack)(nil),                  // 35: shoal.v1.Ack
 	(*ConnectorState)(nil),       // 36: shoal.v1.ConnectorState
-	(*ConnectorNote)(nil),        // 37: shoal.v1.ConnectorNote
-	(*ConnectorCommand)(nil),     // 38: shoal.v1.ConnectorCommand
-	(*ConnectorEntry)(nil),       // 39: shoal.v1.ConnectorEntry
-	(*RejectedMessage)(nil),      // 40: shoal.v1.RejectedMessage
-	(*RouteChange)(nil),          // 41: shoal.v1.RouteChange
-	(*Tick)(nil),                 // 42: shoal.v1.Tick
-	(*ClockReading)(nil),         // 43: shoal.v1.ClockReading
-	(*Page)(nil),                 // 44: shoal.v1.Page
-	(*Live)(nil),                 // 45: shoal.v1.Live
-	(*ShardLimits)(nil),          // 46: shoal.v1.ShardLimits
-	(*Budget)(nil),               // 47: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 48: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 49: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 50: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 51: shoal.v1.Load
-	(*LoadFile)(nil),             // 52: shoal.v1.LoadFile
-	(*FileSummary)(nil),          // 53: shoal.v1.FileSummary
-	(*FileMark)(nil),             // 54: shoal.v1.FileMark
-	(*LoadMessage)(nil),          // 55: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 56: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 57: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 58: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 59: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 60: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 61: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 62: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 63: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 64: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 65: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 66: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 67: shoal.v1.Relieve
-	(*Behind)(nil),               // 68: shoal.v1.Behind
-	(*Fence)(nil),                // 69: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 70: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 71: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 72: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 73: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 74: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 75: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 76: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 77: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 78: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 79: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 80: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 81: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 82: shoal.v1.Refill
-	(*Cut)(nil),                  // 83: shoal.v1.Cut
-	(*GiveUp)(nil),               // 84: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 85: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 86: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 87: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 88: shoal.v1.Room
-	(*RulesStamp)(nil),           // 89: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 90: shoal.v1.HistoryPins
-	(*Erase)(nil),                // 91: shoal.v1.Erase
-	(*Birth)(nil),                // 92: shoal.v1.Birth
-	(*NodeUp)(nil),               // 93: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 94: shoal.v1.NodeDown
-	(*Place)(nil),                // 95: shoal.v1.Place
-	(*SetNode)(nil),              // 96: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 97: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 98: shoal.v1.SetBan
-	(*AddShards)(nil),            // 99: shoal.v1.AddShards
-	(*Transfer)(nil),             // 100: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 101: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 102: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 103: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 104: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 105: shoal.v1.HistoryCommand
-	(*HistoryReplayCommand)(nil), // 106: shoal.v1.HistoryReplayCommand
-	(*Message)(nil),              // 107: shoal.v1.Message
-	(*Will)(nil),                 // 108: shoal.v1.Will
-	(*Receiver)(nil),             // 109: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 110: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 111: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 112: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 113: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 114: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 115: shoal.v1.LoadHistory
-	(*HistoryReplay)(nil),        // 116: shoal.v1.HistoryReplay
-	(*Login)(nil),                // 117: shoal.v1.Login
+	(*BridgeOutage)(nil),         // 37: shoal.v1.BridgeOutage
+	(*BridgeRule)(nil),           // 38: shoal.v1.BridgeRule
+	(*ConnectorNote)(nil),        // 39: shoal.v1.ConnectorNote
+	(*ConnectorCommand)(nil),     // 40: shoal.v1.ConnectorCommand
+	(*ConnectorEntry)(nil),       // 41: shoal.v1.ConnectorEntry
+	(*RejectedMessage)(nil),      // 42: shoal.v1.RejectedMessage
+	(*RouteChange)(nil),          // 43: shoal.v1.RouteChange
+	(*Tick)(nil),                 // 44: shoal.v1.Tick
+	(*ClockReading)(nil),         // 45: shoal.v1.ClockReading
+	(*Page)(nil),                 // 46: shoal.v1.Page
+	(*Live)(nil),                 // 47: shoal.v1.Live
+	(*ShardLimits)(nil),          // 48: shoal.v1.ShardLimits
+	(*Budget)(nil),               // 49: shoal.v1.Budget
+	(*ClientStatus)(nil),         // 50: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 51: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 52: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 53: shoal.v1.Load
+	(*LoadFile)(nil),             // 54: shoal.v1.LoadFile
+	(*FileSummary)(nil),          // 55: shoal.v1.FileSummary
+	(*FileMark)(nil),             // 56: shoal.v1.FileMark
+	(*LoadMessage)(nil),          // 57: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 58: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 59: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 60: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 61: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 62: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 63: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 64: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 65: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 66: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 67: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 68: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 69: shoal.v1.Relieve
+	(*Behind)(nil),               // 70: shoal.v1.Behind
+	(*Fence)(nil),                // 71: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 72: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 73: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 74: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 75: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 76: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 77: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 78: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 79: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 80: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 81: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 82: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 83: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 84: shoal.v1.Refill
+	(*Cut)(nil),                  // 85: shoal.v1.Cut
+	(*GiveUp)(nil),               // 86: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 87: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 88: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 89: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 90: shoal.v1.Room
+	(*RulesStamp)(nil),           // 91: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 92: shoal.v1.HistoryPins
+	(*Erase)(nil),                // 93: shoal.v1.Erase
+	(*Birth)(nil),                // 94: shoal.v1.Birth
+	(*NodeUp)(nil),               // 95: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 96: shoal.v1.NodeDown
+	(*Place)(nil),                // 97: shoal.v1.Place
+	(*SetNode)(nil),              // 98: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 99: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 100: shoal.v1.SetBan
+	(*AddShards)(nil),            // 101: shoal.v1.AddShards
+	(*Transfer)(nil),             // 102: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 103: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 104: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 105: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 106: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 107: shoal.v1.HistoryCommand
+	(*HistoryReplayCommand)(nil), // 108: shoal.v1.HistoryReplayCommand
+	(*Message)(nil),              // 109: shoal.v1.Message
+	(*Will)(nil),                 // 110: shoal.v1.Will
+	(*Receiver)(nil),             // 111: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 112: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 113: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 114: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 115: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 116: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 117: shoal.v1.LoadHistory
+	(*HistoryReplay)(nil),        // 118: shoal.v1.HistoryReplay
+	(*Login)(nil),                // 119: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	69,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	72,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
-	42,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
-	44,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	66,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	67,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
-	45,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
-	46,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	49,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	51,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	63,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	68,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
-	47,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	81,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	82,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	83,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	85,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	86,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	87,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	88,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	84,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	71,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	74,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	44,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
+	46,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
+	68,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	69,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	47,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
+	48,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
+	51,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	53,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	65,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	70,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	49,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
+	83,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	84,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	85,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	87,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	88,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	89,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	90,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	86,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
 	20,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	89,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	90,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	91,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	92,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
 	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
-	91,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
-	92,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	93,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	94,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	95,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	96,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	97,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	98,  // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	99,  // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	100, // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	101, // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	102, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	103, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	104, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	93,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
+	94,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	95,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	96,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	97,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	98,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	99,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	100, // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	101, // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	102, // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	103, // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	104, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	105, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	106, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 42: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 43: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 44: shoal.v1.Command.open:type_name -> shoal.v1.Open
@@ -8724,111 +8896,114 @@ var file_stream_proto_depIdxs = []int32{
 	33,  // 50: shoal.v1.Command.released:type_name -> shoal.v1.Released
 	34,  // 51: shoal.v1.Command.release:type_name -> shoal.v1.Release
 	35,  // 52: shoal.v1.Command.ack:type_name -> shoal.v1.Ack
-	41,  // 53: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
+	43,  // 53: shoal.v1.Command.route:type_name -> shoal.v1.RouteChange
 	11,  // 54: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	22,  // 55: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
-	38,  // 56: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	105, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	40,  // 56: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
+	107, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
 	21,  // 58: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 59: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 60: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	106, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
-	107, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	108, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
+	109, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 63: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	32,  // 64: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 65: shoal.v1.Pick.home:type_name -> shoal.v1.Home
 	0,   // 66: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	107, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	108, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	109, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	110, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	23,  // 69: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	89,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	91,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0,   // 71: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	16,  // 72: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	109, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	110, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	111, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	112, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
 	19,  // 75: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
 	18,  // 76: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
 	23,  // 77: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
 	0,   // 78: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	24,  // 79: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
 	0,   // 80: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	111, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	107, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	107, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	113, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	109, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	109, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
 	32,  // 84: shoal.v1.Received.targets:type_name -> shoal.v1.Target
 	31,  // 85: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
 	32,  // 86: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	9,   // 87: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
-	37,  // 88: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	112, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
-	3,   // 90: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
-	23,  // 91: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
-	39,  // 92: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
-	37,  // 93: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	113, // 94: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	114, // 95: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
-	107, // 96: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	107, // 97: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
-	43,  // 98: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	107, // 99: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	107, // 100: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	50,  // 101: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	32,  // 102: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	31,  // 103: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	55,  // 104: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	56,  // 105: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	57,  // 106: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	60,  // 107: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	61,  // 108: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	62,  // 109: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	79,  // 110: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	115, // 111: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	52,  // 112: shoal.v1.Load.file:type_name -> shoal.v1.LoadFile
-	53,  // 113: shoal.v1.LoadFile.summary:type_name -> shoal.v1.FileSummary
-	54,  // 114: shoal.v1.FileSummary.marks:type_name -> shoal.v1.FileMark
-	107, // 115: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	108, // 116: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	111, // 117: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	23,  // 118: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	58,  // 119: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36,  // 120: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	28,  // 121: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	116, // 122: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
-	59,  // 123: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	107, // 124: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	108, // 125: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	107, // 126: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 127: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	59,  // 128: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	55,  // 129: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	56,  // 130: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	65,  // 131: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	64,  // 132: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	48,  // 133: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	117, // 134: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 135: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 136: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	107, // 137: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	71,  // 138: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	70,  // 139: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 140: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 141: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	74,  // 142: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 143: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	74,  // 144: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 145: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 146: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	75,  // 147: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	77,  // 148: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	78,  // 149: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	76,  // 150: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	80,  // 151: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	107, // 152: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	153, // [153:153] is the sub-list for method output_type
-	153, // [153:153] is the sub-list for method input_type
-	153, // [153:153] is the sub-list for extension type_name
-	153, // [153:153] is the sub-list for extension extendee
-	0,   // [0:153] is the sub-list for field type_name
+	39,  // 88: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
+	114, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	37,  // 90: shoal.v1.ConnectorState.outage:type_name -> shoal.v1.BridgeOutage
+	38,  // 91: shoal.v1.BridgeOutage.rules:type_name -> shoal.v1.BridgeRule
+	3,   // 92: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
+	23,  // 93: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
+	41,  // 94: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
+	39,  // 95: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
+	115, // 96: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	116, // 97: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	37,  // 98: shoal.v1.ConnectorCommand.outage:type_name -> shoal.v1.BridgeOutage
+	109, // 99: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	109, // 100: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	45,  // 101: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
+	109, // 102: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	109, // 103: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	52,  // 104: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	32,  // 105: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	31,  // 106: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	57,  // 107: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	58,  // 108: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	59,  // 109: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	62,  // 110: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	63,  // 111: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	64,  // 112: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	81,  // 113: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	117, // 114: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	54,  // 115: shoal.v1.Load.file:type_name -> shoal.v1.LoadFile
+	55,  // 116: shoal.v1.LoadFile.summary:type_name -> shoal.v1.FileSummary
+	56,  // 117: shoal.v1.FileSummary.marks:type_name -> shoal.v1.FileMark
+	109, // 118: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	110, // 119: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	113, // 120: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 121: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	60,  // 122: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 123: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 124: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	118, // 125: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
+	61,  // 126: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	109, // 127: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	110, // 128: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	109, // 129: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 130: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	61,  // 131: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	57,  // 132: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	58,  // 133: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	67,  // 134: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	66,  // 135: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	50,  // 136: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	119, // 137: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 138: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 139: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	109, // 140: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	73,  // 141: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	72,  // 142: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 143: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 144: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	76,  // 145: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 146: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	76,  // 147: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 148: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 149: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	77,  // 150: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	79,  // 151: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	80,  // 152: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	78,  // 153: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	82,  // 154: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	109, // 155: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	156, // [156:156] is the sub-list for method output_type
+	156, // [156:156] is the sub-list for method input_type
+	156, // [156:156] is the sub-list for extension type_name
+	156, // [156:156] is the sub-list for extension extendee
+	0,   // [0:156] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -8852,7 +9027,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   82,
+			NumMessages:   84,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

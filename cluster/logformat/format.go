@@ -168,6 +168,9 @@ const FormatShortages = 19
 // FormatStops is not released yet. It adds:
 //
 //   - Queues stop only the publishers that they must stop, and all in one way.
+//   - A bridge may report an outage. Its queue then leaves out what it would drop, and passes the entries that stay.
+//   - The limit for retained messages may be automatic, with headroom above what an upgrade or a restore brings.
+//   - The default size of a history deletes no unread message.
 const FormatStops = 20
 
 // FormatOf returns the format of new entries for a cluster version. It is never below OldestWritten: a node
