@@ -24,6 +24,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/trust"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
+	"github.com/shoalmq/shoal/storage/durable"
 )
 
 // Config says how a node runs. Fields without a comment have the meaning of the configuration
@@ -82,6 +83,8 @@ type Config struct {
 	// cluster's retained messages. Each shard gets an equal part. 0 means a million messages
 	// for each shard, and no bound in bytes.
 	MaxRetainedMessages, MaxRetainedBytes uint64
+	// AutoRetainedBytes replaces MaxRetainedBytes with a bound that follows the size of the disks.
+	AutoRetainedBytes bool
 	// MaxSessions bounds the durable sessions of the cluster; each shard gets an equal part.
 	// MaxWillBytes bounds the payload of a Will. MaxSubscriptionBytes bounds the size of the
 	// long Topic Filters of a durable session. 0 means no bound.
@@ -240,6 +243,16 @@ type DiskHooks struct {
 	BeforeSync func(file string)
 	// Free replaces the measurement of free bytes.
 	Free func() (uint64, error)
+	// Size replaces that of the disk's size.
+	Size func() uint64
+}
+
+// diskBytes measures the size of the data directory's file system. It returns 0 if that is unknown.
+func (c *Config) diskBytes() uint64 {
+	if h := c.Disk; h != nil && h.Size != nil {
+		return h.Size()
+	}
+	return durable.TotalBytes(c.DataDir)
 }
 
 // freeBytes measures the free space of the data directory's file system.

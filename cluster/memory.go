@@ -6,7 +6,9 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -89,6 +91,11 @@ func (n *Node) shardLimits(group, format uint32) shard.Limits {
 		}
 	}
 	l.AutoPolicy = n.autoPolicy.Load()
+	if n.config.AutoRetainedBytes { // the leader lowers it for a small disk
+		if l.RetainedBytes = perShard(capacity.MaxAutoRetainedBytes, registers); logformat.FeaturesOf(format).Stops {
+			l.AutoRetainedBytes = l.RetainedBytes
+		}
+	}
 	return l.Or(shard.FirstLimits)
 }
 

@@ -32,7 +32,9 @@ func (n *Node) diskSpace() *shoalpb.DiskSpace {
 			x.InForce = max(x.InForce, capacity.CapacityInForce(m.RoomUsage().Limits, n.config.NodeID))
 		})
 	}
-	return n.health.gauge.observe(x)
+	space := n.health.gauge.observe(x)
+	space.Size = n.config.diskBytes()
+	return space
 }
 
 // diskGauge gives a capacity.Gauge a clock. Safe for concurrent use.

@@ -1,6 +1,7 @@
 package worldtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -41,6 +42,7 @@ type DiskState struct {
 	PausedUntil time.Time     // no flush ends before
 	Slow        time.Duration // added to each transaction
 	Full        bool
+	Size        uint64 // 0 for a large disk
 }
 
 // NewDisk returns an empty disk. It makes its directories below root, which disks may share, and panics if it cannot.
@@ -93,6 +95,9 @@ func (d *Disk) Fill() (mend func()) {
 	d.locked(func() { d.fills++ })
 	return func() { d.locked(func() { d.fills-- }) }
 }
+
+// Resize changes the size that the disk reports, and not its free space.
+func (d *Disk) Resize(bytes uint64) { d.locked(func() { d.state.Size = bytes }) }
 
 // Track lets a power cut also undo writes over flushed bytes, from now until the process ends. That costs a
 // copy of the file at each flush. New files, appended bytes and directory entries are lost without it.
@@ -234,6 +239,9 @@ func (m *Mount) beginFlush(path string, f *os.File) (done func()) {
 func (m *Mount) wait(least time.Duration) {
 	Pause(m.alive, max(least, time.Until(m.disk.State().PausedUntil)))
 }
+
+// Size returns the size of the disk.
+func (m *Mount) Size() uint64 { return cmp.Or(m.disk.State().Size, 200<<30) }
 
 // Free returns how many bytes are left.
 func (m *Mount) Free() (uint64, error) {

@@ -2,15 +2,18 @@ package leader
 
 import (
 	"context"
+	"time"
 
 	"github.com/shoalmq/shoal/cluster/internal/replication/peers"
+	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
+	"github.com/shoalmq/shoal/cluster/internal/state/capacity"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/task"
 )
 
 // runLimits proposes this node's limits if the shard has different ones. Only a leader changes the limits. They change
-// with the shard's slots, with the configuration, and with the cluster version.
+// with the shard's slots, with the configuration, with the cluster version, and with the size of its disks.
 func (l *Lead) runLimits(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, moved := l.shard.view.Changed.Next(), l.shard.view.Fences.Next()
@@ -22,6 +25,16 @@ func (l *Lead) runLimits(ctx context.Context) {
 		var have shard.Limits
 		l.shard.replica.Read(func(m *Machine) { have = m.Limits() })
 		want := l.shard.config.Limits(l.shard.replica.ID(), format)
+		var remeasure <-chan time.Time
+		if want.AutoRetainedBytes > 0 {
+			disks := l.disks.ofReplicas(ctx, l.shard.replica.ID(), true)
+			var isKnown bool
+			want.AutoRetainedBytes, isKnown = capacity.RetainedBytes(want.AutoRetainedBytes, have.AutoRetainedBytes, disks, l.replicaCount())
+			want.RetainedBytes, remeasure = have.RetainedBytes, task.NextBeat(diskIdleMaxAge) // the shard decides it
+			if !isKnown {
+				remeasure = task.NextBeat(forecastInterval)
+			}
+		}
 		if have != want {
 			if l.shard.commit(ctx, want.Proposal()) != nil {
 				task.Pause(ctx, peers.RetryDelay)
@@ -37,7 +50,13 @@ func (l *Lead) runLimits(ctx context.Context) {
 		select {
 		case <-changed:
 		case <-reconfigured:
+		case <-remeasure:
 		case <-ctx.Done():
 		}
 	}
+}
+
+func (l *Lead) replicaCount() (n int) {
+	l.shard.view.Read(func(d *routing.Machine) { n = len(d.Placement(l.shard.replica.ID())) })
+	return n
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -50,6 +52,9 @@ type Limits struct {
 
 	// AutoPolicy: queues without a policy of their own have auto, and not drop-oldest. Log entries have it since format 19.
 	AutoPolicy bool
+	// AutoRetainedBytes is 0 if somebody has chosen RetainedBytes. Otherwise the shard sets that to this value, or higher
+	// for what it has from an upgrade, a restore or a move. Log entries have it since format 20.
+	AutoRetainedBytes uint64
 }
 
 // FirstLimits are in force in a shard until a leader proposes others. They must never
@@ -92,6 +97,7 @@ func (l Limits) Or(others Limits) Limits {
 		Tails:             cmp.Or(l.Tails, others.Tails),
 		QueuedCountsTails: l.QueuedCountsTails || others.QueuedCountsTails,
 		AutoPolicy:        l.AutoPolicy || others.AutoPolicy,
+		AutoRetainedBytes: cmp.Or(l.AutoRetainedBytes, others.AutoRetainedBytes),
 	}
 }
 
@@ -111,6 +117,7 @@ func (l Limits) Proposal() *shoalpb.Proposal {
 		Presence: l.Presence, SeparateCopies: l.SeparateCopies,
 		HeadMessages: l.HeadMessages, HeadBytes: l.HeadBytes, BlockBytes: l.BlockBytes, PartBytes: l.PartBytes,
 		OpenBytes: l.OpenBytes, Tails: l.Tails, QueuedCountsTails: l.QueuedCountsTails, AutoPolicy: l.AutoPolicy,
+		AutoRetainedBytes: l.AutoRetainedBytes,
 	}}
 }
 
@@ -122,6 +129,7 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 		Presence: c.Presence, SeparateCopies: c.SeparateCopies,
 		HeadMessages: c.HeadMessages, HeadBytes: c.HeadBytes, BlockBytes: c.BlockBytes, PartBytes: c.PartBytes,
 		OpenBytes: c.OpenBytes, Tails: c.Tails, QueuedCountsTails: c.QueuedCountsTails, AutoPolicy: c.AutoPolicy,
+		AutoRetainedBytes: c.AutoRetainedBytes,
 	}
 }
 
@@ -192,6 +200,9 @@ const (
 	// times what is free. So with less, the clients of the largest user could not replace their values when the limit is
 	// reached. With a quarter, one user could take all of the limit.
 	retainedReserveDivisor = 5
+	// An automatic Limits.RetainedBytes is this many times what the shard had beyond it. One client may have three quarters
+	// of the limit, and so can still grow by half.
+	retainedHeadroom = 2
 
 	// deadlinePage and deadlineEntries limit the work that passed deadlines cause in one
 	// entry: the number of sessions, and the queue entries that end with them. This takes a
@@ -268,6 +279,23 @@ func (m *machine) Limits() Limits { return m.limits }
 // applyLimits puts the limits in force that a leader proposes. Existing sessions and messages
 // stay, even if they exceed the new limits.
 func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
+	if c.AutoRetainedBytes > 0 { // the headroom never rises here, or each proposal would let the messages grow
+		c = proto.CloneOf(c)
+		c.RetainedBytes = max(c.AutoRetainedBytes, min(m.limits.RetainedBytes, retainedHeadroom*m.retained.bytes))
+	}
+	m.putLimits(c)
+}
+
+// keepRetainedHeadroom must follow retained messages that no limit has checked.
+func (m *machine) keepRetainedHeadroom() {
+	if needed := retainedHeadroom * m.retained.bytes; m.limits.AutoRetainedBytes > 0 && needed > m.limits.RetainedBytes {
+		c := proto.CloneOf(m.proposedLimits)
+		c.RetainedBytes = needed
+		m.putLimits(c)
+	}
+}
+
+func (m *machine) putLimits(c *shoalpb.ShardLimits) {
 	before := m.limits
 	m.proposedLimits = c
 	m.setLimits(limitsFromProto(c).Or(m.cfg.limits))

@@ -59,7 +59,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	}
 	r.bodies.SetLastSeq(row.BodySeq)
 	if row.Limits != nil {
-		m.applyLimits(row.Limits)
+		m.putLimits(row.Limits)
 	}
 	if row.Counters != nil {
 		m.counters = row.Counters

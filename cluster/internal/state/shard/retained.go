@@ -140,6 +140,7 @@ func (m *machine) importRetained(message *shoalpb.Message, payer quota.Key) {
 	m.file.Touch(r)
 	m.retained.setBody(r, m.useBody(&b, message), payer)
 	m.scheduleExpiry(r)
+	m.keepRetainedHeadroom()
 }
 
 // scheduleExpiry must be called after the body of r has changed.

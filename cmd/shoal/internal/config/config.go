@@ -132,7 +132,7 @@ type Config struct {
 	MaxQueuedBytes    int64
 	QueueOverflow     string
 	// MaxRetainedMessages and MaxRetainedBytes limit the retained messages of the cluster. 0
-	// means that the number depends on MemoryLimit, and that the bytes have no limit.
+	// means that the number depends on MemoryLimit, and that the bytes have no limit. They may be AutoSize.
 	MaxRetainedMessages int
 	MaxRetainedBytes    int64
 	// MaxSessions limits the persistent sessions of the cluster; 0 means that the limit

@@ -89,7 +89,7 @@ var keyCases = []keyCase{
 	{name: "max-queued-bytes", fallback: "default", value: "1GiB", bad: "1XB", want: wantSize + `, or "default"`},
 	{name: "queue-overflow", fallback: "auto", value: "reject", bad: "drop", want: "want auto, drop-oldest, drop-new, reject or block"},
 	{name: "max-retained-messages", fallback: "auto", value: "5", bad: "off", want: wantCount},
-	{name: "max-retained-bytes", fallback: "4GiB", value: "off", bad: "auto", want: wantSize + `, or "off"`},
+	{name: "max-retained-bytes", fallback: "auto", value: "off", bad: "10%", want: wantSize + `, or "off", or "auto"`},
 	{name: "max-sessions", fallback: "auto", value: "5", bad: "0", want: wantCount},
 	{name: "max-total-queued-messages", fallback: "auto", value: "5", bad: "-1", want: wantCount},
 	{name: "max-backlog-bytes", fallback: "auto", value: "500GiB", bad: "80%", want: wantSize + `, or "auto"`},

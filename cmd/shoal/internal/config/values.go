@@ -226,6 +226,31 @@ func size(name, fallback, zero, usage string, field func(*Config) *int64) key {
 	}
 }
 
+// AutoSize is the value "auto" of a size whose 0 is "off".
+const AutoSize = -1
+
+// sizeAutoOrOff is a size whose default is AutoSize.
+func sizeAutoOrOff(name, usage string, field func(*Config) *int64) key {
+	const auto = "auto"
+	given := size(name, auto, off, usage, field)
+	k := given
+	k.parse = func(c *Config, v string) error {
+		if value.Is(v, auto) {
+			*field(c) = AutoSize
+		} else if err := given.parse(c, v); err != nil {
+			return fmt.Errorf("%w, or %q", err, auto)
+		}
+		return nil
+	}
+	k.format = func(c *Config) string {
+		if *field(c) == AutoSize {
+			return auto
+		}
+		return given.format(c)
+	}
+	return k
+}
+
 func parseSize(v string) (int64, error) {
 	n, err := value.Size(v)
 	if err != nil || n > maxSize {

@@ -20,7 +20,7 @@ import (
 // commonKeys should have the same value on all nodes. They are compared as configured, so "auto" agrees
 // with "auto" on machines of any size. Keys that describe a machine, such as memory-limit, are not here.
 var commonKeys = []string{
-	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "max-retained-messages", "max-retained-bytes",
+	"allow-anonymous", "max-queued-messages", "max-queued-bytes", "max-retained-messages",
 	"max-sessions", "max-total-queued-messages", "max-sessions-bytes", "max-subscription-bytes", "max-will-bytes",
 	"denied-publish", "overlapping-subscriptions", "shared-strategy", "repair-after", "sys-interval", "client-status",
 	"denied-will",
@@ -35,6 +35,7 @@ func (s *Server) CommonSettings() health.Settings {
 	}
 	// Releases with another default have another area for these keys, so that an upgrade causes no difference.
 	r["connects"] = health.SettingsArea{"session-owner": {Text: values["session-owner"]}, "temporary-refusal": {Text: values["temporary-refusal"]}}
+	r["retained bytes"] = health.SettingsArea{"max-retained-bytes": {Text: values["max-retained-bytes"]}}
 	r["queue policy"] = health.SettingsArea{"queue-overflow": {Text: values["queue-overflow"]}}
 	if text := values["message-expiry"]; text != "off" { // in an area that all releases report, so that an older node disagrees
 		r["limits"]["message-expiry"] = health.SettingValue{Text: text}

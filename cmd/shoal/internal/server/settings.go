@@ -49,7 +49,7 @@ func (s *Server) clusterConfig(memory int64) cluster.Config {
 		SharedStrategy: c.SharedStrategy,
 		LogEngine:      c.LogEngine, CommitInterval: c.CommitInterval,
 		MinFreeBytes: uint64(c.MinFreeBytes), QueueMemory: b.QueueMemory,
-		MaxRetainedMessages: b.MaxRetainedMessages, MaxRetainedBytes: uint64(c.MaxRetainedBytes),
+		MaxRetainedMessages: b.MaxRetainedMessages, MaxRetainedBytes: uint64(max(c.MaxRetainedBytes, 0)), AutoRetainedBytes: c.MaxRetainedBytes == config.AutoSize,
 		MaxSessions: b.MaxSessions, MaxSubscriptionBytes: uint64(c.MaxSubscriptionBytes), MaxWillBytes: uint64(c.MaxWillBytes),
 		MaxHeldBytes: b.MaxHeldBytes, MaxQueued: b.MaxQueued, MaxQueuedOmitsTails: c.MaxTotalQueued == 0,
 		MaxBacklogBytes: uint64(c.MaxBacklogBytes), Tails: s.env.Tails,

@@ -1,8 +1,10 @@
 package scenario_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
@@ -64,5 +66,42 @@ func TestRetainedBounds(t *testing.T) {
 		retain(c, "d", 10, packet.CodeSuccess)
 		retain(c, "e", 10, full)
 		expect(c, "b c d")
+	})
+}
+
+// TestRetainedLimitFollowsTheSmallestDisk: also while its node is down, and until that disk is enlarged.
+func TestRetainedLimitFollowsTheSmallestDisk(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		const disk, size = 40 << 20, 32 << 10
+		c := newCluster(t, 3)
+		c.Machine(2).Disk.Resize(disk)
+		c.Start()
+		time.Sleep(10 * time.Second)
+		next := 0
+		fill := func() (bytes int) {
+			camera := c.Process(0).Dial(packet.V5)
+			camera.Connect(mqtttest.ID("camera"))
+			for end := next + 2*disk/10/size; next < end; next++ {
+				camera.Write(&packet.Publish{Topic: fmt.Append(nil, "picture/", next), Payload: make([]byte, size), QoS: 1, PacketID: camera.NextID(), Retain: true})
+				if !mqtttest.Expect[*packet.Ack](camera).Code.Failed() {
+					bytes += size
+				}
+			}
+			camera.Disconnect()
+			return bytes
+		}
+		if bytes := fill(); bytes > disk/10 || bytes < disk/20 {
+			t.Fatalf("%d bytes are retained", bytes)
+		}
+		must(c.Machine(2).Stop())
+		if time.Sleep(2 * time.Minute); fill() > 0 {
+			t.Fatal("the limit rises while the node is down")
+		}
+		c.Machine(2).Disk.Resize(10 * disk)
+		_, err := c.Machine(2).Start()
+		must(err)
+		if time.Sleep(3 * time.Minute); fill() < disk/10 {
+			t.Error("the limit stays low")
+		}
 	})
 }

@@ -49,7 +49,7 @@ func (p *Process) env() server.Env {
 				return p.Stack.Dial(ctx, to.Addr)
 			},
 		},
-		Disk: &cluster.DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free},
+		Disk: &cluster.DiskHooks{BeforeSync: disk.BeforeSync, Free: disk.Free, Size: disk.Size},
 		Clocks: &task.ClockHooks{
 			Machine: uint64(m.Host)<<32 | m.boots,
 			Boot:    func() time.Duration { return task.BootTime() - booted },
