@@ -146,6 +146,9 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		state.Notes = mergeNotes(state.Notes, c.Notes)
 	case shoalpb.ConnectorCommand_ACTION_START_OVER:
 		m.startOver(s, c.Filters)
+	case shoalpb.ConnectorCommand_ACTION_OUTAGE:
+		state.Outage = c.Outage
+		m.queues.Advance(m.handle(s), 0)
 	case shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE:
 		state.RemoteFilters, state.RemoteIncarnation = c.Filters, c.Incarnation
 	}
@@ -201,8 +204,8 @@ func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
 	if state.Incarnation == 0 {
 		state.Incarnation = c.Incarnation
 	}
-	if state.Definition != c.Definition { // another target has another position
-		state.Definition, state.Written = c.Definition, 0
+	if state.Definition != c.Definition { // another target has another position, and other rules may drop less
+		state.Definition, state.Written, state.Outage = c.Definition, 0, nil
 	}
 	if state.Excluded = c.Excluded; !c.KeepNotes {
 		state.Notes = nil

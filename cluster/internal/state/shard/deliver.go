@@ -106,7 +106,7 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 		m.uncacheReplaced(message)
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
 		if copies = m.storeInHistories(message, copies); m.sessions.connectorRows > 0 {
-			copies = slices.DeleteFunc(copies, func(f match) bool { return f.session.excludes(message.Topic) })
+			copies = slices.DeleteFunc(copies, func(f match) bool { return f.session.excludes(message.Topic) || m.leaveOut(f.session, message) })
 		}
 		stored, stamped := m.forConnectors(b, message, copies)
 		rejected = m.deliverCopies(stored, stamped, copies)
@@ -307,7 +307,7 @@ func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
 	_, message = m.forConnectors(&b, message, copies)
 	for _, f := range copies {
-		if f.session == s && !m.dropAtBlockingConnector(s, message) {
+		if f.session == s && !m.leaveOut(s, message) && !m.dropAtBlockingConnector(s, message) {
 			m.deliverCopy(&b, message, &f)
 		}
 	}

@@ -23,7 +23,11 @@ func Connector(c *shoalpb.ConnectorCommand) error {
 	if c.Action == shoalpb.ConnectorCommand_ACTION_NONE || shoalpb.ConnectorCommand_Action_name[int32(c.Action)] == "" {
 		return fmt.Errorf("action %d: %w", c.Action, ErrValue)
 	}
-	for _, filter := range slices.Concat(c.Filters, c.Excluded) {
+	filters := slices.Concat(c.Filters, c.Excluded)
+	for _, r := range c.Outage.GetRules() {
+		filters = append(filters, r.Filter)
+	}
+	for _, filter := range filters {
 		if _, _, shared, err := topic.ParseShare(filter); shared || err != nil {
 			return fmt.Errorf("topic filter %q: %w", filter, ErrValue)
 		}

@@ -72,6 +72,8 @@ type Handle struct {
 	HasLight bool
 	// DefaultIsAuto is shard.Limits.AutoPolicy.
 	DefaultIsAuto bool
+	// IsOffline: it belongs to a bridge that finishes only its stale entries, and leaves the others open.
+	IsOffline bool
 }
 
 // client returns the Client Identifier, which orders queues alike on all replicas.

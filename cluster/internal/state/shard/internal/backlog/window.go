@@ -89,7 +89,7 @@ func (st *Store) advance(h Handle, acked int) bool {
 		most = max(2*int(st.refillShare()), queue.MaxSendable)
 	}
 	var pool *queue.Pool
-	if st.rules.PassesOpen && h.Role == Client { // connectors finish their entries in order, or set them aside
+	if st.rules.PassesOpen && h.Role == Client || h.IsOffline { // other connectors finish their entries in order, or set them aside
 		pool = st.pool
 	}
 	// Other members can get only what is not released. So a member that acknowledges nothing holds just its window.
