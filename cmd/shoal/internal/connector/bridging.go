@@ -28,7 +28,7 @@ func (s *Session) KeepConnected(ctx context.Context, connect func(context.Contex
 		switch {
 		case ctx.Err() != nil:
 			return ctx.Err()
-		case errors.As(err, new(sessionError)):
+		case IsSessionFailure(err):
 			return err
 		case err != nil:
 			if finished() > before || time.Since(began) > maxBackoff {
@@ -43,6 +43,9 @@ func (s *Session) KeepConnected(ctx context.Context, connect func(context.Contex
 
 // SessionFailure marks an error of the Link, after which the session has to be opened again.
 func SessionFailure(err error) error { return sessionError{err} }
+
+// IsSessionFailure reports whether err is such an error.
+func IsSessionFailure(err error) bool { return errors.As(err, new(sessionError)) }
 
 // Works reports that the other system works.
 func (s *Session) Works() { s.works() }
@@ -74,6 +77,24 @@ func (s *Session) DropStale(seq uint64) {
 	s.Link.Ack(seq)
 	s.job.stale.Add(1)
 }
+
+// HasOutages reports whether all nodes know SetOutage.
+func (s *Session) HasOutages() bool { return s.job.node.View.Features().Stops }
+
+// SetOutage commits which messages the shard leaves out of the queue. nil ends that.
+func (s *Session) SetOutage(ctx context.Context, outage *shoalpb.BridgeOutage) error {
+	return s.change(ctx, &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_OUTAGE, Outage: outage})
+}
+
+// countLeftOut counts those messages like the ones of DropStale. Any goroutine may call it.
+func (s *Session) countLeftOut(state *shoalpb.ConnectorState) {
+	if was := s.leftOut.Load(); state.LeftOut > was && s.leftOut.CompareAndSwap(was, state.LeftOut) {
+		s.job.stale.Add(state.LeftOut - was)
+	}
+}
+
+// HasLeftOut reports whether the shard has left out a message for this owner.
+func (s *Session) HasLeftOut() bool { return s.leftOut.Load() > s.firstLeftOut }
 
 // SetAside finishes entries that the other system can never take, and keeps their messages for the operator. There is
 // a reason for each. An entry with Seq 0 stands for a message from the other system. It returns when that is committed.
@@ -156,5 +177,6 @@ func (s *Session) ConfirmOwner(ctx context.Context) (*shoalpb.ConnectorState, er
 	case i == nil || !s.isOwner(i):
 		return nil, sessionError{session.ErrNotOwner}
 	}
+	s.countLeftOut(i.State)
 	return i.State, s.CheckLease()
 }

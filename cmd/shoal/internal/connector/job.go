@@ -226,8 +226,10 @@ func (j *job) open(ctx context.Context, lose func(error)) (*Session, error) {
 		return nil, err
 	}
 	s := &Session{job: j, inbox: newInbox(lose), stateChanged: task.NewSignal(), firstReserve: j.reserve.Load()}
+	s.holder.changed = task.NewSignal()
 	request := session.OpenRequest{
 		Client: clientOf(j.Name), Connector: true, ExpirySeconds: math.MaxUint32, Window: window, Queue: withReserve(limits, s.firstReserve), Payer: payer,
+		Holder: &s.holder,
 	}
 	open := func() error {
 		done := make(chan error, 1)

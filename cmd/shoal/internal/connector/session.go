@@ -23,11 +23,14 @@ type Session struct {
 	Source target.Source
 	// FirstCluster is Source.Cluster, or the lost cluster whose place that has taken.
 	FirstCluster string
+	// FirstOutage is the one that a former owner has left, nil for none: see SetOutage.
+	FirstOutage *shoalpb.BridgeOutage
 
-	job   *job
-	conn  uint64
-	inbox *inbox
-	blame blame
+	job    *job
+	conn   uint64
+	inbox  *inbox
+	blame  blame
+	holder holder
 	// firstReserve is the reserve of the queue with which it was opened.
 	firstReserve uint64
 	// files is the fingerprint of the files with which it has connected.
@@ -39,6 +42,9 @@ type Session struct {
 	outage  outage
 	// rejectionLogged is when the log last named a rejected message.
 	rejectionLogged time.Time
+	// firstLeftOut and leftOut are ConnectorState.LeftOut at the start, and as far as it is counted.
+	firstLeftOut uint64
+	leftOut      atomic.Uint64
 
 	paused       atomic.Bool
 	dropped      atomic.Uint64                // how many messages the queue has lost
@@ -59,11 +65,14 @@ func (s *Session) begin(cluster string, i *shoalpb.ConnectorInfo) {
 	s.Source = target.Source{Cluster: cluster, Connector: s.job.Name, Incarnation: i.State.Incarnation}
 	s.FirstCluster = cmp.Or(i.State.FirstCluster, cluster)
 	s.written, s.claimed = i.State.Written, i.State.Claimed
+	s.FirstOutage, s.firstLeftOut = i.State.Outage, i.State.LeftOut
+	s.leftOut.Store(s.firstLeftOut)
 	s.follow(i)
 }
 
 func (s *Session) follow(i *shoalpb.ConnectorInfo) {
 	s.dropped.Store(i.Session.Dropped)
+	s.countLeftOut(i.State)
 	if s.paused.Swap(i.State.Paused) != i.State.Paused {
 		s.stateChanged.Set()
 	}

@@ -5,8 +5,8 @@
 // connector's session. So it uses only the dialer and the handshake of package mqttclient, whose Client keeps
 // these in memory. ../DESIGN.md has the reasons.
 //
-// One goroutine owns a relay and its connection. The socket has a reader and a writer, and the Link's
-// answers come through a mailbox.
+// One goroutine owns a relay and its connection, and lends the entries to another one during an outage. The socket
+// has a reader and a writer, and the Link's answers come through a mailbox.
 package bridge
 
 import (
@@ -68,8 +68,13 @@ func (b *bridge) Run(ctx context.Context, s *connector.Session) error {
 	if !b.config.NoRetainedRefresh { // the refresh makes up for what a former owner has left undone
 		r.subscribedAt = b.servers[0]
 	}
+	if r.sentHi = s.Opened.SentHi; s.FirstOutage != nil {
+		r.sentHi, r.outage.mayBeNoted = min(r.sentHi, s.FirstOutage.SentHi), true
+	}
 	s.SetNotices(b.chosenNotices())
 	r.publishState(false) // a former owner may have died while it was connected
+	r.beginOutage(ctx)
+	defer r.stopSweeper()
 	return s.KeepConnected(ctx, r.connect)
 }
 
@@ -93,6 +98,9 @@ type relay struct {
 	pendingBytes int
 	takenAt      time.Time
 	lastTaken    uint64
+	// sentHi is the highest entry that this owner or an earlier one may have sent with a Packet Identifier.
+	sentHi uint64
+	outage outage
 	// lastRetained has the last entry of pending that is retained, by topic.
 	lastRetained map[string]*entry
 	trial        trial
@@ -119,6 +127,8 @@ type relay struct {
 	warned map[string]time.Time
 	// connectedSaidAt is when it last published 1 to its state topics.
 	connectedSaidAt time.Time
+	// unansweredStates counts its messages to the state topic that are in the Link.
+	unansweredStates int
 }
 
 // connect serves one connection, and at once another if a witness is to be sent. It returns nil unless they fail.
@@ -153,6 +163,7 @@ func (r *relay) connectOnce(ctx context.Context) (failures error) {
 		if err = c.serve(ctx); err != nil && (!c.isReady || errors.Is(err, errSilent) || errors.Is(err, errOverdue) && c.lastAccepted == 0) {
 			r.attempts++
 		}
+		r.beginOutage(ctx)
 		return err
 	}
 	return failures

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
@@ -71,22 +70,27 @@ type connection struct {
 	// Messages from the other broker.
 	intake           intake
 	replies          []*reply          // in the order of the packets that they answer
-	awaited          map[replyID]bool  // those of QoS 2 that wait for the cluster
+	awaited          map[replyID]bool  // those that wait for the cluster
 	unwanted         []unwanted        // those to be set aside
 	awaitedPubrels   map[uint16]uint64 // the value of pubrecs at each one's PUBREC
 	pubrecs          uint64
 	uncommitted      int
 	uncommittedBytes int
-	isInStalled      atomic.Bool // the Link's goroutines set it too
+	// shortage is the last result of Session.Shortage. setAsideErr says why there is no room for unwanted.
+	shortage, setAsideErr error
 }
 
 // newConnection takes over nc, on which the other broker has answered hello with ack.
 func (r *relay) newConnection(ctx context.Context, to *section.Server, nc net.Conn, hello *packet.Connect, ack *packet.Connack) (*connection, error) {
+	err := r.endOutage(ctx)
 	c := &connection{
 		relay: r, terms: r.newTerms(hello, ack), began: time.Now(), server: to, connack: ack, intake: r.newIntake(hello.Version, ack),
 		inFlight: map[uint16]*entry{}, unreleased: map[string]*entry{}, awaited: map[replyID]bool{}, awaitedPubrels: map[uint16]uint64{},
 	}
-	if err := c.planSetup(ctx); err != nil {
+	if err == nil {
+		err = c.planSetup(ctx)
+	}
+	if err != nil {
 		// A new session is ended, so that the next connection gets Session Present 0 too. Only MQTT 5 can do that.
 		disconnect(nc, c.version, &packet.Disconnect{Code: packet.CodeDisconnectWithWill, HasSessionExpiry: !ack.SessionPresent})
 		return nil, err
@@ -122,7 +126,7 @@ func (c *connection) serve(ctx context.Context) error {
 	if c.isReady {
 		c.publishState(false)
 	}
-	failure := c.mailbox.drain(ctx)
+	failure := c.mailbox.drain(ctx, c.session)
 	if failure != nil {
 		c.trial.nextWitness = nil
 	}
@@ -139,8 +143,14 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 		if err := c.continueSetup(ctx); err != nil {
 			return err
 		}
+		c.followStop()
+		c.continueState()
 		c.handleWaiting()
-		c.setAsideUnwanted(ctx)
+		if c.setAsideErr == nil {
+			if err := c.setAsideUnwanted(ctx); err != nil {
+				return err
+			}
+		}
 		c.giveUpBlamed()
 		if wait := c.sendEntries(); wait > 0 {
 			rate.Reset(wait)
@@ -186,7 +196,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 			}
 			c.retryRefused()
 			c.repeatState()
-			err = c.checkDeadlines()
+			err = cmp.Or(c.checkDeadlines(), c.setAsideUnwanted(ctx))
 		case <-c.refreshTimer():
 			c.continueRefresh()
 		case <-firstIsBack:
@@ -198,6 +208,7 @@ func (c *connection) exchange(ctx context.Context, firstIsBack <-chan struct{}) 
 		case <-rate.C:
 		case <-c.session.Arrived():
 		case <-c.session.StateChanged():
+		case <-c.session.ShortageChanged():
 		case <-ctx.Done():
 			err = ctx.Err()
 		}
@@ -221,8 +232,7 @@ func (c *connection) lost(err error) error {
 	return fmt.Errorf("%w: %w", errClosed, err)
 }
 
-// endSoon is called when one direction cannot go on before the next connection. The other direction gets some time
-// first: it may be what frees the disk.
+// endSoon is called when one direction cannot go on before the next connection. The other direction gets some time first.
 func (c *connection) endSoon(why error) {
 	if c.stall == nil {
 		c.stall, c.stallEnds = why, time.After(stallTime)
@@ -233,6 +243,9 @@ func (c *connection) send(p packet.Packet) { c.output = p.Append(c.output, c.ver
 
 // isInputFull reports whether the connection reads nothing until the cluster has caught up.
 func (c *connection) isInputFull() bool {
+	if c.intake.isStopped {
+		return c.uncommitted > maxStoppedCount || c.uncommittedBytes > maxStoppedBytes
+	}
 	return c.uncommitted > 2*receiveMaximum || c.uncommittedBytes > maxUncommittedBytes
 }
 

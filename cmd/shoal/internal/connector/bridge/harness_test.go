@@ -58,7 +58,7 @@ func (r recorder) Write(_ context.Context, batch []target.Message) error {
 	return nil
 }
 
-func startRig(t *testing.T) *rig {
+func startRig(t *testing.T, changes ...func(*cluster.Config)) *rig {
 	t.Helper()
 	network := worldtest.NewNetwork(1)
 	r := &rig{t: t, near: network.Stack(nodetest.Host), far: network.Stack(otherHost), local: make(recorder, 1000)}
@@ -66,7 +66,7 @@ func startRig(t *testing.T) *rig {
 	var err error
 	r.listener, err = r.far.Listen(":0")
 	targettest.Must(t, err)
-	r.node = nodetest.Open(t, r.near, func() ([]byte, error) { return manager.Load().Answer() })
+	r.node = nodetest.Open(t, r.near, func() ([]byte, error) { return manager.Load().Answer() }, changes...)
 	r.manager = connector.New(r.node, slog.New(slog.NewTextHandler(t.Output(), nil)), t.TempDir(), nil)
 	r.manager.Expiry = &r.expiry
 	manager.Store(r.manager)

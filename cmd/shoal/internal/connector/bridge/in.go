@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,14 +39,20 @@ func replyTo(p *packet.Publish) replyID {
 
 func (c *connection) receive(m incoming) {
 	c.refresh.isBusy = c.refresh.isBusy || m.QoS > packet.QoS0
-	if c.intake.admit(m) {
+	// A broker of MQTT 3 may repeat a packet on the same connection.
+	isRepeat := (m.QoS == packet.QoS2 || m.QoS == packet.QoS1 && m.Dup) && c.awaited[replyTo(m.Publish)]
+	if !isRepeat && c.intake.admit(m) {
 		c.handlePublish(m)
 	}
 }
 
 // handleWaiting handles the messages whose turn has come.
 func (c *connection) handleWaiting() {
-	for m, ok := c.intake.take(); ok; m, ok = c.intake.take() {
+	for !c.isInputFull() {
+		m, ok := c.intake.take()
+		if !ok {
+			break
+		}
 		c.handlePublish(m)
 	}
 	if c.intake.needsNewConnection() {
@@ -53,21 +60,30 @@ func (c *connection) handleWaiting() {
 	}
 }
 
-// handleWaitingQoS0 handles, at the end of a connection, the waiting messages that the other broker does not repeat.
+// followStop notices that the cluster has no room for a message, or has again.
+func (c *connection) followStop() {
+	c.shortage = c.session.Shortage()
+	isStopped := c.shortage != nil || c.setAsideErr != nil
+	if isStopped == c.intake.isStopped {
+		return
+	}
+	if c.intake.isStopped = isStopped; isStopped {
+		c.handleWaitingQoS0()
+		c.sendDueReplies()
+	}
+	c.showNotices()
+}
+
+// handleWaitingQoS0 handles the waiting messages that the other broker does not repeat, at a stop or at the end of a connection.
 func (c *connection) handleWaitingQoS0() {
-	for _, m := range c.intake.waiting {
-		if m.QoS == packet.QoS0 {
-			c.handlePublish(m)
-		}
+	for _, m := range c.intake.takeQoS0() {
+		c.handlePublish(m)
 	}
 }
 
 // handlePublish publishes a message of the other broker in this cluster.
 func (c *connection) handlePublish(in incoming) {
 	p := in.Publish
-	if c.isInStalled.Load() && p.QoS > packet.QoS0 { // it comes again, after the one that has failed
-		return
-	}
 	if in.isCopy {
 		c.sendReply(c.queueReply(p))
 		return
@@ -87,24 +103,28 @@ func (c *connection) handlePublish(in incoming) {
 		c.sendReply(c.queueReply(p))
 		return
 	case err != nil:
-		c.unwanted = append(c.unwanted, unwanted{m, err, c.queueReply(p)})
+		c.addUnwanted(p, m, err)
 		return
 	}
 	c.session.Observe(m)
 	switch link := c.session.Link; {
 	case p.QoS == packet.QoS0:
-		hold := func() func(error) { return c.awaitCommit(m, func(error) error { return nil }) }
-		if m.Retain { // first the register: see session.Link.Retain
-			done := hold()
-			link.Retain(shoalpb.Clone(m), func() { done(nil) })
-		}
-		c.session.PublishQoS0(m, hold)
+		c.publishQoS0(m, func() func(error) { return c.awaitCommit(m, func(error) error { return nil }) })
 		c.session.CountReceived()
 	case p.QoS == packet.QoS1:
 		link.Publish(m, c.replyAfterCommit(replyTo(p), m))
-	case !c.awaited[replyTo(p)]: // a broker of MQTT 3 may repeat a packet on the same connection
+	default:
 		link.Received(p.PacketID, p.Dup, m, c.replyAfterCommit(replyTo(p), m))
 	}
+}
+
+// publishQoS0 publishes a message in this cluster. hold is as for Session.PublishQoS0.
+func (r *relay) publishQoS0(m *shoalpb.Message, hold func() (done func(error))) {
+	if m.Retain { // first the register: see session.Link.Retain
+		done := hold()
+		r.session.Link.Retain(shoalpb.Clone(m), func() { done(nil) })
+	}
+	r.session.PublishQoS0(m, hold)
 }
 
 // makeLocal changes a message of the other broker into one of this cluster, unless it returns an error. That broker may
@@ -151,34 +171,48 @@ func (c *connection) rejectUnreadable(p *packet.Publish, why error) {
 	if topic.ValidateName(m.Topic) != nil {
 		m.Topic, why = "invalid", fmt.Errorf("topic %.200q: %w", p.Topic, why)
 	}
+	c.addUnwanted(p, m, why)
+}
+
+func (c *connection) addUnwanted(p *packet.Publish, m *shoalpb.Message, why error) {
+	if p.QoS == packet.QoS0 && c.setAsideErr != nil { // nothing would bound these
+		c.warn("a bridge drops an incoming message of QoS 0 that it cannot set aside", "reason", why)
+		return
+	}
 	c.unwanted = append(c.unwanted, unwanted{m, why, c.queueReply(p)})
 }
 
-func (c *connection) setAsideUnwanted(ctx context.Context) {
+// setAsideUnwanted keeps the messages for its next call if there is no room for them. That is a stop.
+func (c *connection) setAsideUnwanted(ctx context.Context) error {
 	list := c.unwanted
-	if c.unwanted = nil; len(list) == 0 {
-		return
+	if len(list) == 0 {
+		return nil
 	}
 	entries, reasons := make([]session.Delivery, len(list)), make([]string, len(list))
 	for i, x := range list {
 		x.message.ReceivedUs = uint64(time.Now().UnixMicro())
 		entries[i].Message, reasons[i] = x.message, incomingReason(x.why)
 	}
-	if err := c.session.SetAside(ctx, entries, reasons); err != nil {
-		c.stallIn(err)
-		return
+	switch c.setAsideErr = c.session.SetAside(ctx, entries, reasons); {
+	case connector.IsSessionFailure(c.setAsideErr):
+		return c.setAsideErr
+	case c.setAsideErr != nil:
+		c.followStop()
+		return nil
 	}
+	c.unwanted = nil
 	for _, x := range list {
 		c.sendReply(x.reply)
 	}
+	return nil
 }
 
 func incomingReason(why error) string { return "it came from the other broker: " + why.Error() }
 
 // isIncoming reports whether an entry is an unwanted message that an operator has sent again. No Local keeps all other
 // messages of the bridge out of its queue.
-func (c *connection) isIncoming(e *entry) bool {
-	return strings.TrimSuffix(e.Message.Publisher, unreadableSuffix) == c.session.Client()
+func (r *relay) isIncoming(e *entry) bool {
+	return strings.TrimSuffix(e.Message.Publisher, unreadableSuffix) == r.session.Client()
 }
 
 // publishIncoming publishes the message of such an entry in this cluster, if the rules allow that now.
@@ -202,12 +236,6 @@ func (c *connection) publishIncoming(e *entry) {
 	}
 }
 
-// stallIn takes no more messages of QoS 1 and 2. The other broker repeats them on the next connection.
-func (c *connection) stallIn(why error) {
-	c.isInStalled.Store(true)
-	c.endSoon(why)
-}
-
 func (c *connection) handlePubrel(id uint16) {
 	delete(c.awaitedPubrels, id)
 	c.intake.open[id] = true // the exchange may have begun on an earlier connection
@@ -229,30 +257,19 @@ func (c *connection) awaitCommit(m *shoalpb.Message, handle func(error) error) (
 
 // afterStored returns a done function for the Link. It calls stored, unless the cluster has not taken the packet.
 func (c *connection) afterStored(m *shoalpb.Message, stored func()) (done func(error)) {
-	handle := c.awaitCommit(m, func(err error) error {
+	return c.awaitCommit(m, func(err error) error {
 		switch {
 		case err == nil:
 		case errors.Is(err, session.ErrQueueFull): // an operator has chosen that, and a repeat would reach the other subscribers twice
 			c.warn("a message from the other broker of a bridge has not reached all subscribers", "err", err)
-		case isShortage(err):
-			c.stallIn(fmt.Errorf("this cluster cannot store a message of the other broker: %w", err))
-			return nil
+		case errors.Is(err, session.ErrQuota): // too many exchanges of QoS 2 are open; at other limits a message waits in the Link
+			return fmt.Errorf("this cluster cannot store a message of the other broker: %w", err)
 		default: // also ErrIDInUse: a new owner of the session replaces the older exchange
 			return connector.SessionFailure(err)
 		}
 		stored()
 		return nil
 	})
-	return func(err error) {
-		if isShortage(err) { // at once: there may be room again for the next message, which must not overtake this one
-			c.isInStalled.Store(true)
-		}
-		handle(err)
-	}
-}
-
-func isShortage(err error) bool {
-	return errors.Is(err, session.ErrQuota) || errors.Is(err, session.ErrNoSpace) || errors.Is(err, session.ErrRetainFull)
 }
 
 // replyAfterCommit returns the done function for the Link. If the cluster does not take the packet, the connection
@@ -280,19 +297,35 @@ func (c *connection) queueReply(p *packet.Publish) *reply {
 
 // sendReply sends r as soon as all earlier replies are sent. r may be nil.
 func (c *connection) sendReply(r *reply) {
-	if r == nil {
-		return
+	if r != nil {
+		r.isDue = true
+		c.sendDueReplies()
 	}
-	for r.isDue = true; len(c.replies) > 0 && c.replies[0].isDue; c.replies = c.replies[1:] {
-		next := c.replies[0]
-		c.send(&packet.Ack{Type: next.kind, PacketID: next.id})
-		switch next.kind {
-		case packet.TypePubrec:
-			c.pubrecs++
-			c.awaitedPubrels[next.id] = c.pubrecs
-		case packet.TypePubcomp:
-			delete(c.awaitedPubrels, next.id)
-			delete(c.intake.open, next.id)
-		}
+}
+
+func (c *connection) sendDueReplies() {
+	for ; len(c.replies) > 0 && c.replies[0].isDue; c.replies = c.replies[1:] {
+		c.writeReply(c.replies[0].replyID)
+	}
+	if c.intake.isStopped { // an earlier exchange need not wait for that
+		c.replies = slices.DeleteFunc(c.replies, func(r *reply) bool {
+			passes := r.isDue && r.kind == packet.TypePubcomp
+			if passes {
+				c.writeReply(r.replyID)
+			}
+			return passes
+		})
+	}
+}
+
+func (c *connection) writeReply(r replyID) {
+	c.send(&packet.Ack{Type: r.kind, PacketID: r.id})
+	switch r.kind {
+	case packet.TypePubrec:
+		c.pubrecs++
+		c.awaitedPubrels[r.id] = c.pubrecs
+	case packet.TypePubcomp:
+		delete(c.awaitedPubrels, r.id)
+		delete(c.intake.open, r.id)
 	}
 }

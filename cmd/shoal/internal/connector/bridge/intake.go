@@ -3,6 +3,7 @@ package bridge
 import (
 	"cmp"
 	"errors"
+	"slices"
 
 	"github.com/shoalmq/shoal/broker/packet"
 )
@@ -17,8 +18,8 @@ type incoming struct {
 
 func (m incoming) size() int { return len(m.Topic) + len(m.Payload) + len(m.Forward) }
 
-// intake lets incoming messages wait while limit exchanges of QoS 2 are open. The connection cannot stop reading
-// instead, because the PUBRELs come behind them.
+// intake lets incoming messages wait during a stop, and while limit exchanges of QoS 2 are open. The connection cannot stop
+// reading instead, because the PUBRELs and the answers to outgoing messages come behind them.
 //
 // A broker may send any number at once: MQTT 3 has no Receive Maximum, and Mosquitto 2.0.11 exceeds it. But the session here
 // has room for a limited number of exchanges. And after a restart Mosquitto knows the progress of only as many as its own
@@ -31,6 +32,10 @@ type intake struct {
 	waitingBytes     int
 	// isOverrun: a message had no room to wait. It and all later ones are left for the next connection.
 	isOverrun bool
+	// isStopped: the cluster has no room for an earlier message. Those of QoS 0 overtake the others then.
+	isStopped bool
+	// awaitsState: messages wait until the bridge has published its state. See connection.continueState.
+	awaitsState bool
 }
 
 var errOverrun = errors.New("the other broker has sent more messages at once than the bridge can hold; it repeats the rest on the next connection")
@@ -48,9 +53,9 @@ func (q *intake) admit(m incoming) bool {
 	isQoS2 := m.QoS == packet.QoS2
 	isFull := len(q.waiting) >= maxWaiting || q.waitingBytes > maxWaitingBytes
 	switch {
-	case m.QoS == packet.QoS0 && (isFull || q.isOverrun): // nobody repeats it
+	case m.QoS == packet.QoS0 && (isFull || q.isOverrun || q.isStopped): // nobody repeats it
 		return true
-	case q.isOverrun, isQoS2 && q.waitingIDs[m.PacketID]:
+	case q.isOverrun, (isQoS2 || m.Dup) && q.waitingIDs[m.PacketID]:
 		return false
 	case isQoS2 && q.open[m.PacketID]: // a repeat must not get behind its PUBREL
 		return true
@@ -61,7 +66,7 @@ func (q *intake) admit(m incoming) bool {
 		return false
 	}
 	q.waiting, q.waitingBytes = append(q.waiting, m), q.waitingBytes+m.size()
-	if isQoS2 {
+	if m.QoS > packet.QoS0 {
 		q.waitingIDs[m.PacketID] = true
 	}
 	return false
@@ -77,15 +82,25 @@ func (q *intake) take() (m incoming, ok bool) {
 	return m, true
 }
 
-// begin opens the exchange that a message needs. It returns false if there is no room for one.
+// takeQoS0 removes the waiting messages of QoS 0, and returns them.
+func (q *intake) takeQoS0() (list []incoming) {
+	q.waiting = slices.DeleteFunc(q.waiting, func(m incoming) bool {
+		if m.QoS == packet.QoS0 {
+			list, q.waitingBytes = append(list, m), q.waitingBytes-m.size()
+		}
+		return m.QoS == packet.QoS0
+	})
+	return list
+}
+
+// begin opens the exchange that a message needs. It returns false if the message has to wait.
 func (q *intake) begin(m incoming) bool {
-	if m.QoS != packet.QoS2 {
-		return true
-	}
-	if len(q.open) >= q.limit {
+	if q.isStopped || q.awaitsState || m.QoS == packet.QoS2 && len(q.open) >= q.limit {
 		return false
 	}
-	q.open[m.PacketID] = true
+	if m.QoS == packet.QoS2 {
+		q.open[m.PacketID] = true
+	}
 	delete(q.waitingIDs, m.PacketID)
 	return true
 }

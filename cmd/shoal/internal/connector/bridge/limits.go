@@ -9,6 +9,10 @@ const (
 	// maxWaiting and maxWaitingBytes bound those that wait in intake.
 	maxWaiting      = 16 << 10
 	maxWaitingBytes = 32 << 20
+	// maxStoppedCount and maxStoppedBytes replace those of the cluster during a stop. They are above all that the Link may have by
+	// then, so that the connection goes on reading.
+	maxStoppedCount = 2 * maxWaiting
+	maxStoppedBytes = 2 * (maxUncommittedBytes + maxReceivedBytes)
 	// maxReceivedBytes bounds a packet of the other broker, which could otherwise exhaust each node's memory in turn.
 	maxReceivedBytes = 16 << 20
 	// readBufferBytes holds the longest topic with its Packet Identifier. So much of a larger packet is set aside.
@@ -50,6 +54,10 @@ const (
 	// lookAhead and lookAheadBytes bound the entries beyond the window, among which a witness is chosen.
 	lookAhead      = 1024
 	lookAheadBytes = 8 << 20
+
+	// sweepInterval is how often stale entries are dropped during an outage, busySweepInterval while the queue moves.
+	sweepInterval     = time.Second
+	busySweepInterval = 20 * time.Millisecond
 
 	// A backlog has crossed after a pause of minQuietTime and two round trips, which count up to maxRoundTrips. A link that
 	// never pauses is refreshed after maxRefreshDelay. A replay is over after replayIntervals such pauses.

@@ -3,9 +3,11 @@ package bridge
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"sync"
 
 	"github.com/shoalmq/shoal/cluster/task"
+	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 )
 
 // mailbox brings the Link's answers to the goroutine of a relay. Only that goroutine calls its methods.
@@ -50,10 +52,15 @@ func (m *mailbox) handleAll() (first error) {
 	return first
 }
 
-// drain handles answers until none is awaited, or ctx ends.
-func (m *mailbox) drain(ctx context.Context) (err error) {
+// drain handles answers until none is awaited, or ctx ends. If messages wait for room, it gives up the session, and these with it:
+// the other broker repeats them, and the outgoing ones must not wait.
+func (m *mailbox) drain(ctx context.Context, s *connector.Session) (err error) {
 	for m.awaited > 0 {
+		if shortage := s.Shortage(); shortage != nil {
+			return connector.SessionFailure(fmt.Errorf("incoming messages were waiting when the connection ended: %w", shortage))
+		}
 		select {
+		case <-s.ShortageChanged():
 		case <-m.arrived:
 			err = cmp.Or(err, m.handleAll())
 		case <-ctx.Done():

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/cluster"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/bridge/bridgetest"
@@ -25,10 +26,10 @@ type pair struct {
 }
 
 // runPair runs a subtest in virtual time.
-func runPair(t *testing.T, name string, f faults, test func(*pair)) {
+func runPair(t *testing.T, name string, f faults, test func(*pair), changes ...func(*cluster.Config)) {
 	t.Run(name, func(t *testing.T) {
 		worldtest.Run(t, func(t *testing.T) {
-			p := &pair{rig: startRig(t), remote: make(chan string, 10000)}
+			p := &pair{rig: startRig(t, changes...), remote: make(chan string, 10000)}
 			p.other = bridgetest.Start(p.listener, f, bridgetest.Events{Received: func(m *packet.Publish) {
 				if string(m.Topic) != "state" {
 					p.remote <- string(m.Payload)

@@ -47,10 +47,14 @@ func (r *relay) takeEntries() {
 	if len(r.pending) > max(r.config.MaxInFlight, lookAhead) || len(r.pending) > r.config.Window(r.firstVersion) && r.pendingBytes > lookAheadBytes {
 		return
 	}
+	r.takeBatch()
+}
+
+func (r *relay) takeBatch() {
 	before := r.takenAt
 	r.takenAt = time.Now()
 	for _, d := range r.session.Take() {
-		e := &entry{Delivery: d, queuedAt: r.takenAt.Add(-d.Age), mayBeSent: d.Seq <= r.session.Opened.SentHi}
+		e := &entry{Delivery: d, queuedAt: r.takenAt.Add(-d.Age), mayBeSent: d.Seq <= r.sentHi}
 		e.storedAt = e.queuedAt
 		if us := d.Message.ReceivedUs; us != 0 {
 			e.storedAt = time.UnixMicro(int64(us))
@@ -177,31 +181,40 @@ func (c *connection) noteReleased(e *entry) {
 	}
 }
 
-func dropsWhileOffline(e *entry, route *section.Route) bool {
-	return route.WhileOffline == section.OfflineDrop || route.WhileOffline == section.OfflineDropQoS0 && e.Message.Qos == 0
-}
+func dropsWhileOffline(e *entry, route *section.Route) bool { return e.Message.Qos < route.KeptQoS() }
 
-// isStale reports whether an entry's rule drops it. An outage spares the last retained message of a topic, or the other
-// broker would keep an older one.
-func (c *connection) isStale(e *entry, route *section.Route) bool {
+// isStale reports whether an entry's rule drops it on a connection that began at a time. An outage spares the last retained
+// message of a topic, or the other broker would keep an older one.
+func (r *relay) isStale(e *entry, route *section.Route, began time.Time) bool {
 	if route.MaxAge > 0 && time.Since(e.storedAt) > route.MaxAge {
 		return true
 	}
-	if !dropsWhileOffline(e, route) || !e.queuedAt.Before(c.began) {
+	if !dropsWhileOffline(e, route) || !e.queuedAt.Before(began) {
 		return false
 	}
-	c.takeEntries()
-	return c.lastRetained[e.retainedTopic] != e
+	r.takeEntries()
+	return r.lastRetained[e.retainedTopic] != e
 }
 
-// dropStale finishes an entry that is too old for its rule.
-func (c *connection) dropStale(e *entry, qos packet.QoS) {
-	c.log(slog.LevelInfo, "a bridge drops stale messages, as while-offline or max-age demands", "topic", fmt.Sprintf("%.200s", e.Message.Topic))
-	if !c.hasDroppedStale || e.losses > 0 && !c.hasDroppedSuspect {
-		c.hasDroppedStale, c.hasDroppedSuspect = true, c.hasDroppedSuspect || e.losses > 0
-		c.showNotices()
+// noteStale must precede the drop of a stale entry. It reports whether that changes the notices.
+func (r *relay) noteStale(e *entry) (isNews bool) {
+	r.log(slog.LevelInfo, "a bridge drops stale messages, as while-offline or max-age demands", "topic", fmt.Sprintf("%.200s", e.Message.Topic))
+	isNews = !r.hasDroppedStale || e.losses > 0 && !r.hasDroppedSuspect
+	r.hasDroppedStale, r.hasDroppedSuspect = true, r.hasDroppedSuspect || e.losses > 0
+	return isNews
+}
+
+// timeLeft returns the rest of the Message Expiry Interval, which e must have.
+func (e *entry) timeLeft() time.Duration {
+	return time.Duration(*e.Message.ExpiryMs)*time.Millisecond - max(time.Since(e.queuedAt), 0)
+}
+
+// finisherOfExpired returns the method that finishes an expired entry. The shard lets none of QoS 2 expire that may have been sent.
+func (r *relay) finisherOfExpired(e *entry) func(seq uint64) {
+	if e.QoS == 2 && (e.mayBeSent || e.Seq <= r.session.Opened.SentHi) {
+		return r.session.DropStale
 	}
-	c.dropUnsent(e, qos, c.session.DropStale)
+	return r.session.Link.Expired
 }
 
 // dropUnsent finishes an entry in place of sending it. If the other broker may know its Packet Identifier, that is released first.
@@ -228,8 +241,11 @@ func (c *connection) sendMessage(e *entry) {
 		return
 	}
 	qos := c.qosOf(e, route)
-	if c.isStale(e, route) {
-		c.dropStale(e, qos)
+	if c.isStale(e, route, c.began) {
+		if c.noteStale(e) {
+			c.showNotices()
+		}
+		c.dropUnsent(e, qos, c.session.DropStale)
 		return
 	}
 	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, QoS: qos, Retain: c.isRetained(e)}
@@ -246,13 +262,9 @@ func (c *connection) sendMessage(e *entry) {
 		return
 	}
 	if m.ExpiryMs != nil {
-		left := time.Duration(*m.ExpiryMs)*time.Millisecond - max(time.Since(e.queuedAt), 0)
+		left := e.timeLeft()
 		if left <= 0 { // a new owner cannot tell what the former one has only taken from what it has sent
-			finish := c.session.Link.Expired
-			if e.mayBeSent && e.QoS == 2 { // the shard lets no such entry expire
-				finish = c.session.DropStale
-			}
-			c.dropUnsent(e, qos, finish)
+			c.dropUnsent(e, qos, c.finisherOfExpired(e))
 			return
 		}
 		p.HasExpiry, p.MessageExpiry = true, message.ExpirySeconds(left)
@@ -295,7 +307,7 @@ func (c *connection) awaitAnswer(e *entry, qos packet.QoS) {
 			c.unreleased[e.Message.Publisher] = e
 		}
 	}
-	e.mayBeSent, c.inFlight[e.id()] = true, e
+	e.mayBeSent, c.inFlight[e.id()], c.sentHi = true, e, max(c.sentHi, e.Seq)
 	if c.unanswered++; isWitness || e.losses >= lossesUntilAlone {
 		c.alone = e
 	}
@@ -364,10 +376,10 @@ func (c *connection) finish(e *entry) {
 }
 
 // skip finishes an entry that does not go to the other broker, with a method of the Link.
-func (c *connection) skip(e *entry, finish func(seq uint64)) {
+func (r *relay) skip(e *entry, finish func(seq uint64)) {
 	finish(e.Seq)
-	c.session.Acquit(e.Seq)
-	c.markFinished(e)
+	r.session.Acquit(e.Seq)
+	r.markFinished(e)
 }
 
 func (r *relay) markFinished(e *entry) {

@@ -303,7 +303,7 @@ func (c *connection) finishSetup(ctx context.Context) error {
 		}
 	}
 	c.isReady, c.wasReady, c.isSubscribing, c.subscribedAt = true, true, false, c.server
-	c.publishState(true)
+	c.publishConnected()
 	c.showNotices()
 	return nil
 }

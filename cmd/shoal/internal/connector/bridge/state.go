@@ -36,12 +36,31 @@ func (r *relay) publishState(isConnected bool) {
 		m.Payload = []byte("1")
 	}
 	r.session.LimitExpiry(m)
+	if r.unansweredStates == 0 && (r.session.Shortage() != nil || r.session.IsStopped(m.Topic)) { // it must neither wait nor hold up others
+		m.Qos = 0
+		r.publishQoS0(m, func() func(error) { return r.mailbox.expect(func(error) error { return nil }) })
+		return
+	}
+	r.unansweredStates++
 	r.session.Link.Publish(m, r.mailbox.expect(func(err error) error {
-		if err != nil {
+		if r.unansweredStates--; err != nil {
 			r.warn("a bridge cannot publish its state", "err", err)
 		}
 		return nil
 	}))
+}
+
+// publishConnected publishes 1 to the state topic of this cluster, as soon as it cannot get behind a message that meets a stop.
+func (c *connection) publishConnected() {
+	c.intake.awaitsState = c.config.StateTopic != ""
+	c.continueState()
+}
+
+func (c *connection) continueState() {
+	if c.intake.awaitsState && (len(c.replies) == 0 || c.intake.isStopped) {
+		c.intake.awaitsState = false
+		c.publishState(true)
+	}
 }
 
 // publishRemoteState uses QoS 0, because all Packet Identifiers belong to the queue.
@@ -63,6 +82,6 @@ func (c *connection) repeatState() {
 	}
 	if said := c.connectedSaidAt.Sub(stopped); said < 2*c.keepAlive && time.Since(stopped) >= 2*said {
 		c.publishRemoteState("1")
-		c.publishState(true)
+		c.publishConnected()
 	}
 }

@@ -90,7 +90,9 @@ func (c *connection) showNotices() {
 	for _, filter := range slices.Sorted(maps.Keys(c.refused)) {
 		n.addIf(true, target.Problem, "the other broker refuses the subscription to %q (%s); allow it there, or take the rule out", filter, c.refused[filter].why)
 	}
-	n.addIf(c.hasDroppedStale, target.Note, "while-offline or max-age has dropped messages; the metric shoal_connector_stale_total counts them")
+	n.addIf(c.setAsideErr != nil, target.Problem, "incoming messages wait: %v", c.setAsideErr)
+	n.addIf(c.shortage != nil, target.Note, "incoming messages wait: %v", c.shortage)
+	n.addIf(c.hasDroppedStale || c.session.HasLeftOut(), target.Note, "while-offline or max-age has dropped messages; the metric shoal_connector_stale_total counts them")
 	n.addIf(c.hasDroppedSuspect, target.Warning, "a connection has ended at a message, which was then dropped as stale; if the other broker takes only a lower QoS, set qos in the rules")
 	demands := func(holds bool, format string, args ...any) {
 		n.addIf(holds, target.Warning, "the other broker "+format, args...)

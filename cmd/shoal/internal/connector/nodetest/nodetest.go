@@ -17,21 +17,25 @@ const Host worldtest.Host = 1
 
 // Open starts the node "a" of a cluster of one, within worldtest.Run, and closes it with the test. answer answers
 // all questions to it.
-func Open(t *testing.T, stack *worldtest.Stack, answer func() ([]byte, error)) *cluster.Node {
+func Open(t *testing.T, stack *worldtest.Stack, answer func() ([]byte, error), changes ...func(*cluster.Config)) *cluster.Node {
 	t.Helper()
 	disk := worldtest.NewDisk(t.TempDir())
 	mount := disk.Mount(t.Context())
-	node, err := cluster.Open(cluster.Config{
+	config := cluster.Config{
 		NodeID: "a", DataDir: disk.Dir(), GossipAddr: Host.Addr(7946), RPCAddr: Host.Addr(7947), BootstrapExpect: 1, Shards: 1,
 		Answer: func(string, []byte) ([]byte, error) { return answer() },
-		Disk:   &cluster.DiskHooks{BeforeSync: mount.BeforeSync, Free: mount.Free},
+		Disk:   &cluster.DiskHooks{BeforeSync: mount.BeforeSync, Free: mount.Free, Size: mount.Size},
 		Net: &cluster.NetHooks{
 			Listen: stack.Listen, Gossip: stack.Gossip,
 			Dial: func(ctx context.Context, to cluster.DialTarget) (net.Conn, error) {
 				return stack.Dial(ctx, to.Addr)
 			},
 		},
-	})
+	}
+	for _, change := range changes {
+		change(&config)
+	}
+	node, err := cluster.Open(config)
 	if err != nil {
 		t.Fatal(err)
 	}

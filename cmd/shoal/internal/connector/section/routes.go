@@ -25,6 +25,23 @@ type Route struct {
 // OtherFilter returns the Topic Filter on the side that messages go to.
 func (r *Route) OtherFilter() string { return r.to + r.Filter[len(r.from):] }
 
+// Prefix returns that of the side that messages come from.
+func (r *Route) Prefix() string { return r.from }
+
+// KeptQoS returns the lowest QoS whose messages outlast an outage, 3 for none.
+func (r *Route) KeptQoS() uint32 {
+	switch r.WhileOffline {
+	case OfflineDrop:
+		return 3
+	case OfflineDropQoS0:
+		return 1
+	}
+	return 0
+}
+
+// Drops reports whether r has a while-offline or max-age that drops messages.
+func (r Route) Drops() bool { return r.KeptQoS() > 0 || r.MaxAge > 0 }
+
 // fits reports whether r can translate a topic. The filter a/# also matches the topic a, which lacks the prefix a/.
 func (r *Route) fits(name string) bool {
 	return strings.HasPrefix(name, r.from) && topic.MatchOne(r.Filter, name)
@@ -38,8 +55,7 @@ func (r *Route) covers(other *Route) bool {
 
 // dropsMoreThan reports whether r drops a message that other would send.
 func (r *Route) dropsMoreThan(other *Route) bool {
-	rank := func(r *Route) int { return slices.Index([]string{OfflineDropQoS0, OfflineDrop}, r.WhileOffline) }
-	return rank(r) > rank(other) || r.MaxAge > 0 && (other.MaxAge == 0 || r.MaxAge < other.MaxAge)
+	return r.KeptQoS() > other.KeptQoS() || r.MaxAge > 0 && (other.MaxAge == 0 || r.MaxAge < other.MaxAge)
 }
 
 // Routes are the rules of one direction.
@@ -98,19 +114,27 @@ func (r *Rule) check(isOut bool) error {
 	return nil
 }
 
-// Translate returns what a topic is called on the other side, and the route that says so.
-func (list Routes) Translate(name string) (string, *Route, error) {
+// Find returns the first route that can translate a topic, or nil.
+func (list Routes) Find(name string) *Route {
 	for i := range list {
-		r := &list[i]
-		if r.fits(name) {
-			other := r.to + name[len(r.from):]
-			if err := topic.ValidateName(other); err != nil {
-				return "", nil, fmt.Errorf("its topic is not valid on the other side: %w", err)
-			}
-			return other, r, nil
+		if list[i].fits(name) {
+			return &list[i]
 		}
 	}
-	return "", nil, errors.New("no rule of the bridge matches its topic")
+	return nil
+}
+
+// Translate returns what a topic is called on the other side, and the route that says so.
+func (list Routes) Translate(name string) (string, *Route, error) {
+	r := list.Find(name)
+	if r == nil {
+		return "", nil, errors.New("no rule of the bridge matches its topic")
+	}
+	other := r.to + name[len(r.from):]
+	if err := topic.ValidateName(other); err != nil {
+		return "", nil, fmt.Errorf("its topic is not valid on the other side: %w", err)
+	}
+	return other, r, nil
 }
 
 // Match reports whether a route's Topic Filter matches a topic.
@@ -125,7 +149,7 @@ func (list Routes) DropsMoreThan(was Routes) bool {
 		isHidden := func(x *Route) bool {
 			return slices.ContainsFunc(list[:i], func(earlier Route) bool { return earlier.covers(x) })
 		}
-		if !r.dropsMoreThan(&Route{}) || isHidden(&r) {
+		if !r.Drops() || isHidden(&r) {
 			continue
 		}
 		last := slices.IndexFunc(was, func(old Route) bool { return old.covers(&r) }) // no later one had a topic of r
