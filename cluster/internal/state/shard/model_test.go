@@ -476,7 +476,7 @@ func (m *model) subscribe(s *modelSession, c *shoalpb.Subscribe) *shoalpb.Answer
 		if more > 0 && long+more > int(m.limits.SubscriptionBytes) {
 			return refuse(shoalpb.Code_CODE_QUOTA)
 		}
-		if total > most {
+		if total > most && (total > len(s.subs) || m.format < logformat.FormatShortages) {
 			return refuse(shoalpb.Code_CODE_QUOTA)
 		}
 	}
