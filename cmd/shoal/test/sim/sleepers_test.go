@@ -100,9 +100,9 @@ func (l *load) beginDormitory(r *rand.Rand, editsUsers bool) {
 		switch code, ok := s.peek(true); {
 		case !ok:
 			w.Violate(available, s.name, "without faults, %s cannot subscribe", s.name)
-		case code.Failed() != (s.hasRules && s.mayHoldBack): // it could hold back the publishers of topics that it may not read
+		case code.Failed():
 			w.Violate(roomIsKept, s.name, "with %s, the SUBSCRIBE of %s is answered with %v", w.overflow, s.name, code)
-		case !code.Failed():
+		default:
 			d.sleepers = append(d.sleepers, s)
 		}
 	}
@@ -242,9 +242,7 @@ func (s *sleeper) outwaitExpiry() {
 func (s *sleeper) changeLimits() (isCertain bool) {
 	limit, policy := pick(s.rand, 1, s.load()+3, s.load()+limitedQueue), pick(s.rand, append([]string{"", ""}, overflowPolicies...)...)
 	c := &shoalpb.SetQueueLimits{Client: s.name, Messages: new(uint64(limit))}
-	if s.hasRules && holdsBack(policy) {
-		policy = ""
-	} else if policy != "" {
+	if policy != "" {
 		c.Policy = new(queuePolicies[policy])
 	}
 	s.mayDropForRoom = s.mayDropForRoom || dropsForRoom(policy)
