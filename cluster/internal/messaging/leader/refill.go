@@ -75,7 +75,9 @@ type tailReaders struct {
 	read     blockReader
 	bySpool  map[uint64]*tailReader
 	inFlight int
-	last     uint64 // the spool that has had the last turn
+	turns    uint64 // counts the pages
+	// owesTurn: the last page went to a tail that was behind. Such tails leave no rest, so the next one may go to any other.
+	owesTurn bool
 	// Until restUntil, the processors belong to other clients.
 	restUntil time.Time
 }
@@ -97,6 +99,7 @@ type tailReader struct {
 	owed int
 	// isBehind says that the last page was too small for what was owed.
 	isBehind  bool
+	turn      uint64 // of its last page
 	usedAt    time.Time
 	notBefore time.Time
 }
@@ -111,16 +114,20 @@ func (t *tailReaders) nextPage(wants []shard.Refill, records int, now time.Time)
 	if t.inFlight == refillsInFlight {
 		return nil
 	}
-	// The difference wraps around, so the spools after last come first.
-	slices.SortFunc(wants, func(a, b shard.Refill) int { return cmp.Compare(a.Spool-t.last-1, b.Spool-t.last-1) })
+	for _, want := range wants {
+		if t.bySpool[want.Spool] == nil {
+			t.bySpool[want.Spool] = &tailReader{end: want.End, turn: t.turns}
+		}
+		t.bySpool[want.Spool].noteEnd(want.End, now)
+	}
+	slices.SortFunc(wants, func(a, b shard.Refill) int {
+		return cmp.Or(cmp.Compare(t.bySpool[a.Spool].turn, t.bySpool[b.Spool].turn), cmp.Compare(a.Spool, b.Spool))
+	})
+	mustRest := t.inFlight > 0 || now.Before(t.restUntil)
 	for _, want := range wants {
 		r := t.bySpool[want.Spool]
-		if r == nil {
-			r = &tailReader{end: want.End}
-			t.bySpool[want.Spool] = r
-		}
-		r.noteEnd(want.End, now)
-		if !r.isBehind && (t.inFlight > 0 || now.Before(t.restUntil)) {
+		wasBehind, isOwedTurn := r.isBehind, t.owesTurn && r.turn < t.turns
+		if mustRest && !wasBehind && !isOwedTurn {
 			continue
 		}
 		page := r.nextPage(want, min(records+r.owed, maxRefillRecords), t.read, now)
@@ -128,7 +135,8 @@ func (t *tailReaders) nextPage(wants []shard.Refill, records int, now time.Time)
 			r.rest = nil
 		}
 		if page != nil {
-			t.inFlight, t.last = t.inFlight+1, want.Spool
+			t.inFlight, t.turns, t.owesTurn = t.inFlight+1, t.turns+1, wasBehind
+			r.turn = t.turns
 			return page
 		}
 	}

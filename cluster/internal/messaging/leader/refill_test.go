@@ -90,6 +90,32 @@ func TestRefillTurns(t *testing.T) {
 	}
 }
 
+// TestRefillStarvesNoTail: tails that are behind need no rest, so there may never be one. The others still get their turns.
+func TestRefillStarvesNoTail(t *testing.T) {
+	const much, flooded, pages = 1 << 30, 4, 60
+	readers := newTailReaders(numberedBlocks(100, 1, map[uint64]int{}))
+	var wants []shard.Refill
+	for id := range uint64(4) {
+		wants = append(wants, shard.Refill{Spool: flooded + id, To: much, Messages: 1, Bytes: much})
+	}
+	now := time.Unix(0, 0)
+	for range pages {
+		wants[0].End += 10
+		page := readers.nextPage(slices.Clone(wants), minRefillRecords, now)
+		if page == nil {
+			now = now.Add(maxRefillRest)
+			continue
+		}
+		wants[page.Spool-flooded].From++
+		readers.noteDecided(decidedPage{page.Spool, time.Millisecond}, now)
+	}
+	for _, want := range wants {
+		if want.From < pages/8 || want.Spool == flooded && want.From < pages/3 {
+			t.Errorf("tail %d has had %d of %d turns", want.Spool, want.From, pages)
+		}
+	}
+}
+
 // TestRefillFollowsCursor: a page that was not taken is repeated after a pause, and dropped records are passed over.
 func TestRefillFollowsCursor(t *testing.T) {
 	readers := newTailReaders(numberedBlocks(100, 1, map[uint64]int{}))
