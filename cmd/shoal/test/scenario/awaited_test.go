@@ -64,7 +64,10 @@ func TestRetainedGoesOnWithoutMovedEntries(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := servertest.Start(t, 3, "--shards=1")
 		reader := behindBacklog(c)
-		if moved := len(untilQuiet(listenTo(c.Process(1), "$share/g/job", 1, persistent("other")...))); moved < 200 {
+		other := connectReader(c.Process(1), packet.V5, persistent("other")...)
+		// The jobs may come before SUBACK.
+		other.Write(&packet.Subscribe{PacketID: other.NextID(), Subscriptions: []packet.Subscription{{Filter: "$share/g/job", QoS: packet.QoS1}}})
+		if moved := len(untilQuiet(other)); moved < 200 {
 			t.Fatalf("only %d jobs have moved", moved)
 		}
 		if got := commandsOf(reader); !slices.Equal(got, []string{"stop"}) {
