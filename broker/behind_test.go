@@ -156,15 +156,11 @@ func TestSilentCleanSessionStopsBlocking(t *testing.T) {
 		r.feed(n, 3)
 		n.connect(packet.V5, "camera").Publish("viewer", strings.Repeat("x", 9<<10), 1) // the queue stays full when one message leaves
 		time.Sleep(time.Second)
-		pub := n.connect(packet.V5, "plc")
-		pub.Write(&packet.Publish{Topic: []byte("viewer"), QoS: 1, PacketID: 1})
 		time.Sleep(25 * time.Second)
 		r.Write(&packet.Ack{Type: packet.TypePuback, PacketID: r.first})
 		r.ExpectPublish("viewer", kibibyte(1))
 		time.Sleep(29 * time.Second)
-		pub.ExpectNothing()
 		r.ExpectNothing()
 		expectTooFarBehind(t, r.Client)
-		mqtttest.Expect[*packet.Ack](pub)
 	}, blocking(5), func(c *broker.Config) { c.Client.MaxQueuedBytes = 10 << 10 })
 }

@@ -63,6 +63,7 @@ type Broker struct {
 	burstLimit        atomic.Int64 // see burstBytes
 	burstStallTimeout atomic.Int64 // the constant of that name, unless a test changes it
 	storedLimits      limitsRenewal
+	waiting           waitingBudget
 	tasks             sync.WaitGroup // the broker's own goroutines
 	active            sync.WaitGroup // connections, and calls of Serve
 
@@ -91,6 +92,7 @@ func New(config Config) *Broker {
 	b.slowdowns, b.outputGrows = newSlowdowns(b.log, &b.metrics), config.MaxOutputBytes == 0
 	b.inputGrows = config.MaxUnfinishedBytes == 0
 	b.burstLimit.Store(int64(b.config.burstBytes()))
+	b.waiting.size, b.waiting.conns = func() int { return b.burstBytes() / 2 }, map[uint64]int{}
 	b.burstStallTimeout.Store(int64(burstStallTimeout))
 	b.payloads = payloads.NewTable(&b.ledger[memory.Output])
 	b.hub = transport.NewHub(b.config.MaxOutputBytes)

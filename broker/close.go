@@ -377,6 +377,7 @@ func (c *conn) Ended() {
 func (c *conn) Released() {
 	c.io.Lock()
 	c.reportActivity(false)
+	c.setAwaitsRoom(false)
 	c.unlock()
 	c.broker.wheel.Cancel(c)
 	c.addMemory(memory.Connections, -connectionBytes)

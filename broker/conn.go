@@ -77,9 +77,8 @@ type conn struct {
 	subscribing, unsubscribing, retaining int16
 	following                             int16 // 1 while a QoS 0 message waits in the Link
 
-	awaitsRoom        bool // messages from the client wait in the Link: see held.go
+	awaitsRoom        bool // messages from the client wait in the Link: see waiting.go
 	awaitsDisk        bool // they wait for disk space
-	blockedByQueue    bool // slowdowns knows that a message from the client waits for a full queue
 	closingAfterInput bool // the connection ends as soon as all input that has arrived is handled
 	observed          bool // Config.Clients follows this connection
 
@@ -188,6 +187,8 @@ type connectResult struct {
 	resumed                  bool
 	// bridge says that the client is a broker that forwards messages (packet.Connect).
 	bridge bool
+	// mayBeRefused: the client can be told that there is no room for a message.
+	mayBeRefused bool
 	// behindWill is session.Opened.BehindWill. Only the packet handler clears it.
 	behindWill  bool
 	lastPath    lastPath      // owned by the packet handler

@@ -98,7 +98,9 @@ func (c *conn) presentDelay() DelayCause {
 		return DelayDisk
 	case paused&pauseMemory != 0:
 		return DelayMemory
-	case isPending && c.service != nil && c.service.next.verdict.Waits() && !c.blockedByQueue && c.subscribing+c.unsubscribing+c.following == 0 && paused&handlingPauses == 0:
+	case c.awaitsRoom: // that is added up
+		return ""
+	case isPending && c.service != nil && c.service.next.verdict.Waits() && c.subscribing+c.unsubscribing+c.following == 0 && paused&handlingPauses == 0:
 		return DelayBackEnd
 	case paused&pausePublish != 0, isPending && len(c.pending.packets) > 0 && c.isExcess(&c.pending.packets[0]),
 		c.format.version == packet.V5 && c.incoming != nil && c.incoming.session.Unfinished() >= int(c.accepted.bounds.Load().ReceiveMaximum):

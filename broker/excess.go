@@ -37,7 +37,7 @@ func (c *conn) isReceiveMaximumReached() bool {
 
 // awaitsPubrel reports whether only a PUBREL from the client can make room for its excess. Locked.
 func (c *conn) awaitsPubrel() bool {
-	return c.format.version != packet.V5 || c.incoming.pubacks.Len() == 0
+	return c.format.version != packet.V5 || c.incoming.pubacks.Len() == 0 && !c.awaitsRoom
 }
 
 // closeForExcess ends the connection of a client whose next PUBREL is too far behind. Locked.

@@ -77,6 +77,7 @@ func (c *conn) negotiate(q *connectRequest) *connectResult {
 		expirySeconds: limits.SessionExpiry(requestedExpiry(p)),
 		initialWindow: max(limits.MaxInFlight, minWindow),
 		bridge:        p.Bridge,
+		mayBeRefused:  p.Version == packet.V5 && !q.asksCluster, // a bridge of Shoal would repeat a refused message behind later ones
 	}
 	a.bounds.Store(q.bounds)
 	if a.maxWindow, a.windowRequested = a.initialWindow, p.ReceiveMaximum != 0; limits.WindowGrows {
@@ -113,6 +114,7 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		OnlyTakeover:  q.bounds.IsBeyondTenant(),
 		OnlyOwn:       c.broker.config.OwnSessions,
 		IsUser:        c.broker.config.IsUser,
+		Holder:        (*heldConn)(c),
 	}
 	if g := c.broker.config.Guard; g != nil && r.OnlyOwn {
 		user := usernameOr(q.identity, "")
@@ -126,9 +128,6 @@ func (c *conn) newOpenRequest(q *connectRequest, a *connectResult) session.OpenR
 		if r.User = statusText(usernameOr(q.identity, "")); event.AddressOf(c.remotePeer().Remote).IsValid() {
 			r.Address = event.AddressOf(c.remotePeer().Remote).String()
 		}
-	}
-	if c.format.version != packet.V5 || q.asksCluster { // a bridge of Shoal would repeat a refused message behind later ones
-		r.Holder = (*heldConn)(c)
 	}
 	if w := q.packet.Will; w != nil {
 		r.Will = willMessage(w, a.clientID)

@@ -48,7 +48,7 @@ func (c *conn) unansweredBytes() int {
 func (c *conn) mayHandle(p *pendingPacket) bool {
 	switch p.header.Type {
 	case packet.TypePublish:
-		return c.subscribing+c.unsubscribing+c.following == 0 && !c.isExcess(p) && !c.isBlocked(p) && !c.mustWait() && !c.awaitsAnswer(p)
+		return c.subscribing+c.unsubscribing+c.following == 0 && !c.isExcess(p) && !c.mustWait() && !c.awaitsAnswer(p)
 	case packet.TypeSubscribe:
 		return c.unsubscribing+c.following == 0 && c.unsettledMessages() == 0 && !c.mustWait() && !c.awaitsAnswer(p)
 	case packet.TypeUnsubscribe:

@@ -50,7 +50,7 @@ func isOrdered(t packet.Type) bool {
 // queueIfMustWait makes a packet pending if it must wait, and reports whether it did. Only the
 // reader calls it.
 func (c *conn) queueIfMustWait(s *scratch, h packet.Header, body []byte) bool {
-	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && c.service == nil && !c.mayBeExcess(h) && !c.mayBeBlocked(h) && !c.isGated() && !s.isPaused(c.broker)) {
+	if c.barriers.Load() == 0 && (h.Type == packet.TypePubrel || h.Type == packet.TypePublish && c.service == nil && !c.mayBeExcess(h) && !c.isGated() && !s.isPaused(c.broker)) {
 		return false
 	}
 	c.io.Lock()
@@ -92,24 +92,25 @@ func (c *conn) limitPending() {
 	isExcess := !l.running && c.isExcess(&l.packets[0])
 	l.hasExcess = l.hasExcess || isExcess && c.format.version == packet.V5
 	waits := isExcess && c.awaitsPubrel()
+	isTooMuch := l.bytes > c.pendingLimit() || c.awaitsRoom && c.hasTooMuchWaiting()
 	switch {
 	case waits && l.bytes > c.broker.readAheadBytes():
 		c.closeForExcess()
 		c.dropPendingLocked()
-	case waits && c.io.Paused()&pausePending != 0: // perhaps because the queue was longer before
+	case c.io.Paused()&pausePending != 0 && (waits || c.awaitsRoom && !isTooMuch): // the queue was longer before, or the budget smaller
 		c.resume(pausePending)
-	case !waits && l.bytes > c.pendingLimit() && c.phase.Load() < phaseClosing:
+	case !waits && isTooMuch && c.phase.Load() < phaseClosing:
 		if c.io.Pause(pausePending); c.service != nil {
 			c.expectLongWait()
 		}
 	}
 }
 
-// pendingLimit returns above how many bytes of pending packets the client is not read. A publisher that is blocked, may wait
+// pendingLimit returns above how many bytes of pending packets the client is not read. A publisher that may wait
 // for a service, or is beyond its Receive Maximum, may have more, because its PINGREQ and its acknowledgements are behind them. Locked.
 func (c *conn) pendingLimit() int {
 	switch hasExcess := c.pending.hasExcess; {
-	case !hasExcess && !c.blockedByQueue && c.service == nil, !c.broker.hasBurstMemory():
+	case !hasExcess && c.service == nil, !c.broker.hasBurstMemory():
 		return maxPendingBytes
 	case hasExcess && c.sender.HasUnfinished(): // its own queue would overflow without them
 		return c.broker.readAheadBytes()

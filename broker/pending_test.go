@@ -186,9 +186,6 @@ func TestSubscribeWithoutDiskSpace(t *testing.T) {
 	n.release(brokertest.Publish)
 	c.ExpectAck(packet.TypePuback, 1, 0)
 	mqtttest.Expect[*packet.Suback](c)
-	if n.connect(packet.V5, "d"); n.cluster.Requests()[1].Holder != nil {
-		t.Error("an MQTT 5 client can be told")
-	}
 }
 
 // TestLineOutlivesConnection: what a client has sent takes effect, in its order,

@@ -277,8 +277,19 @@ func (c *conn) publishWithAck(s *scratch, name string, denied denial, span event
 			return nil
 		}
 	}
+	var sum uint64
+	if qos == 1 {
+		sum = messageSum(name, p.Payload)
+	}
 	c.io.Lock()
 	in := c.ensureIncoming()
+	if qos == 1 && in.waiting.isRepeat(id, sum) { // one PUBACK answers both
+		c.unlock()
+		if span != nil {
+			span.End("")
+		}
+		return nil
+	}
 	result := in.session.Publish(qos, id)
 	if result != session.InboundNew && !s.acksOut.isEmpty() { // one of them may change that
 		c.sendBatchedAcks(&s.acksOut)
@@ -294,7 +305,7 @@ func (c *conn) publishWithAck(s *scratch, name string, denied denial, span event
 		c.io.Lock()
 	}
 	c.sendBatchedAcks(&s.acksOut)
-	a := pendingAck{qos: qos, id: id, size: len(p.Payload) + len(p.Forward), receivedAt: c.broker.metrics.clock(), span: span}
+	a := pendingAck{qos: qos, id: id, sum: sum, size: len(p.Payload) + len(p.Forward), receivedAt: c.broker.metrics.clock(), span: span}
 	if len(name) > messageOverheadBytes { // messageOverheadBytes includes shorter names
 		a.size += len(name)
 	}
@@ -423,9 +434,9 @@ func (c *conn) hasTooManyUnanswered() bool {
 	switch {
 	case in == nil:
 		return false
-	case in.bytes > config.MaxUnfinishedBytes:
+	case c.awaitsRoom && c.hasTooMuchWaiting(), in.bytes > config.MaxUnfinishedBytes:
 		return true
-	case c.awaitsRoom && in.pubrecs.Len() == 0 && c.broker.hasBurstMemory(): // its PINGREQ and its acknowledgements are behind them
+	case c.awaitsRoom && in.pubrecs.Len() == 0: // its PINGREQ and its acknowledgements are behind them
 		return in.memoryBytes() > config.MaxUnfinishedBytes
 	}
 	return c.format.version != packet.V5 && in.unanswered() >= int(c.accepted.bounds.Load().ReceiveMaximum)

@@ -20,6 +20,8 @@ type incoming struct {
 	// wasFull: the last message has used up the Receive Maximum, so the next one may have to wait.
 	// Only the packet handler uses it.
 	wasFull bool
+	// waiting is nil unless the connection has awaitsRoom.
+	waiting *waitingState
 }
 
 // ensureIncoming returns the state, and creates it at the first call: most connections never
@@ -69,6 +71,7 @@ type pendingAck struct {
 	// recorded: the session recorded the message and must be told when it is answered.
 	recorded   bool
 	size       int           // bytes of the message
+	sum        uint64        // messageSum, for QoS 1
 	receivedAt time.Duration // when the PUBLISH arrived, on metrics.clock
 	span       event.Span    // nil if the message is not traced
 }
@@ -276,6 +279,9 @@ func (c *conn) sendReadyAcks(in *incoming, order *session.AckOrder[pendingAck]) 
 			in.session.Answered(a.qos, a.id, a.code.Failed())
 			in.bytes -= a.size
 			c.broker.metrics.ackDelays[a.qos-1].Observe(now - a.receivedAt)
+		}
+		if w := in.waiting; w != nil && a.qos == 1 && w.sums[a.id] == a.sum {
+			delete(w.sums, a.id)
 		}
 		c.endSpan(&a)
 		t := packet.TypePuback

@@ -29,16 +29,11 @@ type slowdowns struct {
 	// newlyBehind and newlyPaused are the subscribers and publishers that run has not taken yet.
 	newlyBehind []*conn
 	newlyPaused []pausedPublisher
-	// bySource has the last Slowdown of each source. This node has the name "".
-	bySource    map[slowdownSource]receivedSlowdown
+	// bySource has the last Slowdown of each node. This node has the name "".
+	bySource    map[string]receivedSlowdown
 	hasNewBlock bool            // see sampleSoon
 	changed     bool            // bySource has changed since the matcher was made
 	waits       map[string]Wait // by subscriber
-}
-
-type slowdownSource struct {
-	node  string
-	group uint32
 }
 
 type receivedSlowdown struct {
@@ -49,14 +44,14 @@ type receivedSlowdown struct {
 type pausedPublisher struct {
 	conn  *conn
 	topic string
-	until time.Duration // 0 if its message is blocked
+	until time.Duration
 	// congested: it waits for a queue between nodes, not for a subscriber.
 	congested  bool
 	subscriber string
 }
 
 func newSlowdowns(log *slog.Logger, m *metrics) *slowdowns {
-	return &slowdowns{log: log, metrics: m, wake: make(chan struct{}, 1), bySource: map[slowdownSource]receivedSlowdown{}, waits: map[string]Wait{}}
+	return &slowdowns{log: log, metrics: m, wake: make(chan struct{}, 1), bySource: map[string]receivedSlowdown{}, waits: map[string]Wait{}}
 }
 
 // SlowFor slows the clients that publish to the subscribers in s. That lasts until the node sends
@@ -69,9 +64,8 @@ func (b *Broker) SlowFor(node string, s *shoalpb.Slowdown) {
 func (x *slowdowns) receive(node string, s *shoalpb.Slowdown) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	source := slowdownSource{node, s.Group}
-	x.changed = x.changed || !proto.Equal(s, x.bySource[source].slowdown)
-	x.bySource[source] = receivedSlowdown{s, x.metrics.clock() + slowdownTTL}
+	x.changed = x.changed || !proto.Equal(s, x.bySource[node].slowdown)
+	x.bySource[node] = receivedSlowdown{s, x.metrics.clock() + slowdownTTL}
 }
 
 func (x *slowdowns) signal() {
@@ -103,7 +97,7 @@ func (x *slowdowns) sampleSoon() {
 func (x *slowdowns) pauseIfSlowed(c *conn, topic string) {
 	starved := x.matcher.Load().SlowedBy(topic, c.accepted.payer)
 	if starved != "" && x.stopReading(pausedPublisher{conn: c, topic: topic, subscriber: starved}, maxSlowdownPause, "subscriber", starved) {
-		x.recordWait(starved, false)
+		x.recordWait(Wait{Subscriber: starved})
 	}
 }
 
@@ -136,18 +130,6 @@ func (x *slowdowns) stopReading(p pausedPublisher, limit time.Duration, key, rea
 	return true
 }
 
-// block remembers a client whose message of a topic waits for the full queue of a subscriber. The connection is locked.
-func (x *slowdowns) block(c *conn, topic, subscriber string) {
-	x.recordWait(subscriber, true)
-	c.beginDelay(Delay{Cause: DelayBlocked, Detail: subscriber}, untilEnded)
-	x.add(pausedPublisher{conn: c, topic: topic})
-	if x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
-		x.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block",
-			"client", c.accepted.clientID, "topic", topic, "subscriber", subscriber,
-			"remedy", "let the subscriber read, raise the limit that shoal health names, or delete its session")
-	}
-}
-
 func (x *slowdowns) add(p pausedPublisher) {
 	x.mu.Lock()
 	x.newlyPaused = append(x.newlyPaused, p)
@@ -161,7 +143,7 @@ func (x *slowdowns) add(p pausedPublisher) {
 func (x *slowdowns) run(cluster Router, limitBacklogs func(map[*conn]*backlogTracker), done <-chan struct{}) {
 	tracked := map[*conn]*backlogTracker{}
 	var paused []pausedPublisher
-	var sent *shoalpb.Slowdown
+	sent := new(shoalpb.Slowdown)
 	var sampled, sentAt, limitedAt time.Duration
 	turns := 0 // how many more slowed publishers may go on in this tick
 	tick := time.NewTimer(backlogTick)
@@ -185,15 +167,13 @@ func (x *slowdowns) run(cluster Router, limitBacklogs func(map[*conn]*backlogTra
 		isDue := now-sampled >= backlogTick
 		if isDue {
 			sampled, turns = now, minResumedPerTick+len(paused)/resumedDivisor
-			if len(paused) > 0 {
-				x.prolongBlocks()
-			}
 		}
 		if isDue || isUrgent {
-			own := flowcontrol.SlowdownFor(findStarved(tracked, now), now)
-			if some := len(own.Subscribers) > 0; some && now-sentAt >= slowdownTTL/4 || !slices.EqualFunc(own.Subscribers, sent.GetSubscribers(), sameStarved) {
+			starved, stops := findStarved(tracked, now)
+			own := flowcontrol.SlowdownFor(starved, now)
+			if own.Stops = stops; len(starved)+len(stops) > 0 && now-sentAt >= slowdownTTL/4 || !proto.Equal(own, sent) {
 				sent, sentAt = own, now
-				x.receive("", own)
+				x.receive("", &shoalpb.Slowdown{Subscribers: own.Subscribers})
 				cluster.Slow(own)
 			}
 		}
@@ -209,14 +189,12 @@ func (x *slowdowns) run(cluster Router, limitBacklogs func(map[*conn]*backlogTra
 	}
 }
 
-func sameStarved(a, b *shoalpb.Starved) bool { return proto.Equal(a, b) }
-
 // update removes expired Slowdowns, and rebuilds the matcher after a change. It returns how many
 // are left.
 func (x *slowdowns) update(now time.Duration) (sources int) {
 	x.mu.Lock()
 	before := len(x.bySource)
-	maps.DeleteFunc(x.bySource, func(_ slowdownSource, s receivedSlowdown) bool { return now >= s.until })
+	maps.DeleteFunc(x.bySource, func(_ string, s receivedSlowdown) bool { return now >= s.until })
 	sources = len(x.bySource)
 	changed := x.changed || sources < before
 	x.changed = false
@@ -248,17 +226,7 @@ func (x *slowdowns) resume(paused []pausedPublisher, turns *int, now time.Durati
 		}
 		p.conn.io.Lock()
 		defer p.conn.unlock()
-		if p.until == 0 {
-			p.conn.endDelay(DelayBlocked)
-		} else {
-			p.conn.endDelay(DelayBackpressure)
-		}
-		switch {
-		case p.conn.io.Freed():
-		case p.until == 0:
-			p.conn.blockedByQueue = false
-			p.conn.resumePending()
-		default:
+		if p.conn.endDelay(DelayBackpressure); !p.conn.io.Freed() {
 			p.conn.resume(pauseSlowdown)
 		}
 		return true
@@ -267,12 +235,7 @@ func (x *slowdowns) resume(paused []pausedPublisher, turns *int, now time.Durati
 	return paused
 }
 
-// mustWait reports whether the reason for the pause still holds: see conn.isBlocked for a blocked
-// message.
+// mustWait reports whether the reason for the pause still holds.
 func (p *pausedPublisher) mustWait(m *flowcontrol.Matcher, now time.Duration) bool {
-	if p.until > 0 {
-		return now < p.until && (p.congested || m.SlowedBy(p.topic, p.conn.accepted.payer) != "")
-	}
-	breaksCycle := p.conn.io.Paused()&pausePending != 0 && m.IsBlocking(p.conn.accepted.clientID)
-	return m.BlockedBy(p.topic) != "" && !breaksCycle && p.conn.phase.Load() == phaseServing
+	return now < p.until && (p.congested || m.SlowedBy(p.topic, p.conn.accepted.payer) != "")
 }

@@ -1,7 +1,6 @@
 package broker_test
 
 import (
-	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -126,72 +125,15 @@ func blocking(most int) func(*broker.Config) {
 	}
 }
 
-// TestBlock: while a queue is full, a message for it gets no answer, also if it has only a Topic Alias. Its client's PINGREQ
-// does, and other topics flow. Nothing is lost.
-func TestBlock(t *testing.T) {
-	n := start(t, blocking(5))
-	sub, pub := n.connect(packet.V5, "s"), n.connect(packet.V5, "p")
-	sub.Subscribe("a", 1)
-	sent, name := 0, []byte("a")
-	await(t, "a message waits", func() bool {
-		pub.Write(&packet.Publish{Topic: name, HasAlias: true, TopicAlias: 1, Payload: fmt.Append(nil, sent), QoS: 1, PacketID: pub.NextID()})
-		sent, name = sent+1, nil
-		return len(pub.Ping()) == 0
-	})
-	if sent <= 6 {
-		t.Errorf("message %d waits, although the queue has room", sent)
+// TestFullCleanSessionHasAStop: it has only the filters that fill the queue, and ends when that has room.
+func TestFullCleanSessionHasAStop(t *testing.T) {
+	n, c := startSlowing(t, blocking(5))
+	r := n.pausedReader("a", 6)
+	r.Subscribe("b", 0)
+	await(t, "the stop", func() bool { return len(c.told.Load().GetStops()) == 1 })
+	if s := c.told.Load().Stops[0]; s.Client != "a" || !slices.Equal(s.Filters, []string{"a"}) || s.Limit != string(shoalpb.LimitMessages) {
+		t.Errorf("the stop is %v", s)
 	}
-	n.connect(packet.V5, "other").Publish("b", "", 1)
-	sub.AutoAck = true
-	for i := range sent {
-		sub.ExpectPublish("a", fmt.Sprint(i))
-	}
-	mqtttest.Expect[*packet.Ack](pub)
-}
-
-// TestBlockedCycle: two clients fill each other's queues, and send so much that their acknowledgements lie behind it.
-func TestBlockedCycle(t *testing.T) {
-	n := start(t, blocking(2))
-	const count, size = 40, 100_000
-	clients := []*mqtttest.Client{n.connect(packet.V5, "0"), n.connect(packet.V5, "1")}
-	for i, c := range clients {
-		c.Subscribe(fmt.Sprint("to/", i), 1)
-	}
-	sent := 0
-	await(t, "both wait", func() bool {
-		for i, c := range clients {
-			c.Write(&packet.Publish{Topic: fmt.Append(nil, "to/", 1-i), QoS: 1, PacketID: c.NextID()})
-		}
-		for _, c := range clients {
-			c.Ping()
-		}
-		sent++
-		return n.metric("shoal_publishers_slowed") == 2
-	})
-	done := make(chan error, 2)
-	for i, c := range clients {
-		go func() {
-			var err error
-			for k := 0; k < count && err == nil; k++ {
-				err = c.Send(&packet.Publish{Topic: fmt.Append(nil, "to/", 1-i), Payload: make([]byte, size), QoS: 1, PacketID: uint16(40_000 + k)})
-			}
-			if c.AutoAck = true; err == nil {
-				err = c.Send(&packet.Ack{Type: packet.TypePuback, PacketID: 1}) // Ping has taken the first message
-			}
-			for got := 1; got < sent+count && err == nil; {
-				var p packet.Packet
-				if p, err = c.Receive(mqtttest.Timeout); err == nil {
-					if _, ok := p.(*packet.Publish); ok {
-						got++
-					}
-				}
-			}
-			done <- err
-		}()
-	}
-	for range clients {
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	}
+	r.expectAll()
+	await(t, "the end of the stop", func() bool { return len(c.told.Load().Stops) == 0 })
 }

@@ -5,15 +5,18 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/shoalmq/shoal/broker/session"
 )
 
 // Wait says that publishers of this node have had to wait for a subscriber, which may be connected
 // to any node.
 type Wait struct {
 	Subscriber string
-	// Blocked: its queue was full, and the policy is to block. Otherwise the cluster delivered too
-	// slowly.
+	// Blocked: its queue was full. Otherwise the cluster delivered too slowly.
 	Blocked bool
+	// Refusable is a publisher that has messages for other queues waiting, and could be refused instead; "" if there is none.
+	Refusable string
 	// First is when the series of waits began, Last when its latest wait was seen.
 	First, Last time.Time
 }
@@ -30,42 +33,33 @@ func (b *Broker) Waits() []Wait {
 	return list
 }
 
-// WaitsFor returns a subscriber for which the publishers of a topic have to wait now, "" if there
-// is none.
-func (b *Broker) WaitsFor(topic string) string {
-	m := b.slowdowns.matcher.Load()
-	return cmp.Or(m.BlockedBy(topic), m.SlowedBy(topic, 0))
+// WaitsFor returns a starved subscriber for which the publishers of a topic are slowed now, "" if there is none.
+func (b *Broker) WaitsFor(topic string) string { return b.slowdowns.matcher.Load().SlowedBy(topic, 0) }
+
+// recordStop records that the messages of a client wait for a full queue. The connection is locked.
+func (x *slowdowns) recordStop(c *conn, q session.FullQueue) {
+	w := Wait{Subscriber: q.Client, Blocked: true}
+	if q.HoldsOthers && c.accepted.mayBeRefused {
+		w.Refusable = c.accepted.clientID
+	}
+	if x.recordWait(w); x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
+		x.log.Warn("publishers wait, because a subscriber's queue is full", "client", c.accepted.clientID, "subscriber", q.Client, "limit", q.Limit,
+			"remedy", "let the subscriber read, raise the limit that shoal health names, or delete its session")
+	}
 }
 
 // recordWait records that a publisher waits for a subscriber.
-func (x *slowdowns) recordWait(subscriber string, blocked bool) {
-	now := time.Now()
+func (x *slowdowns) recordWait(w Wait) {
+	w.First, w.Last = time.Now(), time.Now()
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	w, known := x.waits[subscriber]
+	before, known := x.waits[w.Subscriber]
 	if !known && len(x.waits) >= maxWaits {
 		oldest := slices.MinFunc(slices.Collect(maps.Values(x.waits)), func(a, b Wait) int { return a.Last.Compare(b.Last) })
 		delete(x.waits, oldest.Subscriber)
 	}
-	if w.Blocked != blocked || now.Sub(w.Last) > maxWaitGap {
-		w = Wait{Subscriber: subscriber, Blocked: blocked, First: now}
+	if before.Blocked == w.Blocked && w.Last.Sub(before.Last) <= maxWaitGap {
+		w.First, w.Refusable = before.First, cmp.Or(w.Refusable, before.Refusable)
 	}
-	w.Last = now
-	x.waits[subscriber] = w
-}
-
-// prolongBlocks records that blocked messages still wait: recordWait is called only once for each.
-func (x *slowdowns) prolongBlocks() {
-	m := x.matcher.Load()
-	if !m.BlocksAny() {
-		return
-	}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	for subscriber, w := range x.waits {
-		if w.Blocked && m.IsBlocking(subscriber) {
-			w.Last = time.Now()
-			x.waits[subscriber] = w
-		}
-	}
+	x.waits[w.Subscriber] = w
 }

@@ -277,4 +277,5 @@ func TestLow(t *testing.T) {
 type holder func(shortage error)
 
 func (h holder) Held(shortage error) { h(shortage) }
+func (holder) Waits(error) bool      { return true }
 func (holder) UnreadAcks() int       { return 0 }

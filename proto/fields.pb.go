@@ -2433,6 +2433,21 @@ func (m *Budget) findUnknown() string {
 	if len(m.unknownFields) > 0 {
 		return "Budget"
 	}
+	for _, x := range m.Owners {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *OwnerEntries) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "OwnerEntries"
+	}
 	return ""
 }
 
@@ -3585,6 +3600,21 @@ func (m *Slowdown) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.Progress {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
+func (m *ReaderProgress) findUnknown() string {
+	if m == nil {
+		return ""
+	}
+	if len(m.unknownFields) > 0 {
+		return "ReaderProgress"
+	}
 	return ""
 }
 
@@ -3826,6 +3856,11 @@ func (m *ShardMeta) findUnknown() string {
 		}
 	}
 	for _, x := range m.Statuses {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	for _, x := range m.OwnerBudgets {
 		if name := x.findUnknown(); name != "" {
 			return name
 		}

@@ -268,6 +268,8 @@ func (m *ShardLimits) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b
 
 func (m *Budget) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
+func (m *OwnerEntries) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
 func (m *ClientStatus) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Announce) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
@@ -401,6 +403,8 @@ func (m *Notice) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 func (m *ForwardRequest) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Slowdown) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
+
+func (m *ReaderProgress) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 
 func (m *Stop) UnmarshalVTUnsafe(b []byte) error { return m.UnmarshalVT(b) }
 

@@ -23,6 +23,9 @@ const (
 	LimitFiles Limit = "memory-limit"
 )
 
+// IsOwn reports whether l is a limit of one queue, and not one that queues share.
+func (l Limit) IsOwn() bool { return l == LimitMessages || l == LimitBytes }
+
 // WithStored returns the limits of a session with those that the cluster now stores for its user, in place of any former ones.
 // Where stored has a value, it overrides the configured one. l, stored and the result may be nil. Shards apply it, so it must
 // never change.

@@ -84,7 +84,7 @@ func (x ReconfigureRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReconfigureRequest_Change.Descriptor instead.
 func (ReconfigureRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{27, 0}
+	return file_peer_proto_rawDescGZIP(), []int{28, 0}
 }
 
 type QueueRequest_Action int32
@@ -140,7 +140,7 @@ func (x QueueRequest_Action) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use QueueRequest_Action.Descriptor instead.
 func (QueueRequest_Action) EnumDescriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{63, 0}
+	return file_peer_proto_rawDescGZIP(), []int{64, 0}
 }
 
 // AppendRequest is one batch, already encoded: the bytes that a peer sends are
@@ -1309,9 +1309,11 @@ type Slowdown struct {
 	Subscribers []*Starved             `protobuf:"bytes,1,rep,name=subscribers,proto3" json:"subscribers,omitempty"`
 	// group is the shard that has their sessions, 0 if they are named by the node of their connections.
 	Group uint32 `protobuf:"varint,2,opt,name=group,proto3" json:"group,omitempty"`
-	// stops are those of that shard. is_cut says that it has more than fit into one message, and no room for what they let through.
-	Stops         []*Stop `protobuf:"bytes,3,rep,name=stops,proto3" json:"stops,omitempty"`
-	IsCut         bool    `protobuf:"varint,4,opt,name=is_cut,json=isCut,proto3" json:"is_cut,omitempty"`
+	// stops are those of that shard, or of that node's transient sessions. is_cut says that it has more than fit into one message, and no room for what they let through.
+	Stops []*Stop `protobuf:"bytes,3,rep,name=stops,proto3" json:"stops,omitempty"`
+	IsCut bool    `protobuf:"varint,4,opt,name=is_cut,json=isCut,proto3" json:"is_cut,omitempty"`
+	// progress is that of some stops with is_read. Leaders of 0.9.0 send none.
+	Progress      []*ReaderProgress `protobuf:"bytes,5,rep,name=progress,proto3" json:"progress,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1374,6 +1376,67 @@ func (x *Slowdown) GetIsCut() bool {
 	return false
 }
 
+func (x *Slowdown) GetProgress() []*ReaderProgress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+// ReaderProgress says how far the client of a full queue has got.
+type ReaderProgress struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Client string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
+	// finished grows by one for each message that leaves the queue.
+	Finished      uint64 `protobuf:"varint,2,opt,name=finished,proto3" json:"finished,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReaderProgress) Reset() {
+	*x = ReaderProgress{}
+	mi := &file_peer_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReaderProgress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReaderProgress) ProtoMessage() {}
+
+func (x *ReaderProgress) ProtoReflect() protoreflect.Message {
+	mi := &file_peer_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReaderProgress.ProtoReflect.Descriptor instead.
+func (*ReaderProgress) Descriptor() ([]byte, []int) {
+	return file_peer_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ReaderProgress) GetClient() string {
+	if x != nil {
+		return x.Client
+	}
+	return ""
+}
+
+func (x *ReaderProgress) GetFinished() uint64 {
+	if x != nil {
+		return x.Finished
+	}
+	return 0
+}
+
 // Stop keeps new messages of QoS 1 and 2 away from a queue that has no room for them, and must drop none.
 type Stop struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1389,14 +1452,16 @@ type Stop struct {
 	// is_read: its client is connected, so it may itself wait for a stopped message. Publishers with credit pass.
 	IsRead bool `protobuf:"varint,6,opt,name=is_read,json=isRead,proto3" json:"is_read,omitempty"`
 	// limit is the configuration key of the limit that is reached.
-	Limit         string `protobuf:"bytes,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit string `protobuf:"bytes,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	// blocks: the queue has QUEUE_POLICY_BLOCK.
+	Blocks        bool `protobuf:"varint,8,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1473,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[12]
+	mi := &file_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1486,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{12}
+	return file_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Stop) GetClient() string {
@@ -1473,16 +1538,22 @@ func (x *Stop) GetLimit() string {
 	return ""
 }
 
-// Starved is a subscriber that waits for the cluster while its backlog grows, or one that blocks.
+func (x *Stop) GetBlocks() bool {
+	if x != nil {
+		return x.Blocks
+	}
+	return false
+}
+
+// Starved is a subscriber that waits for the cluster while its backlog grows.
 type Starved struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Client  string                 `protobuf:"bytes,1,opt,name=client,proto3" json:"client,omitempty"`
 	Filters []string               `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// payer, if not 0: only the publishers of this payer are slowed.
 	Payer uint64 `protobuf:"fixed64,3,opt,name=payer,proto3" json:"payer,omitempty"`
-	// blocks: its queue is full, and has QUEUE_POLICY_BLOCK.
-	Blocks bool `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
-	// rules are those of Stop, for a queue that blocks. They do not hold for the filters of Shared Subscriptions.
+	// blocks: it stands for a Stop with blocks and these rules. Only nodes of 0.9.0 need that.
+	Blocks        bool           `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Rules         []*ReceiveRule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1490,7 +1561,7 @@ type Starved struct {
 
 func (x *Starved) Reset() {
 	*x = Starved{}
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1502,7 +1573,7 @@ func (x *Starved) String() string {
 func (*Starved) ProtoMessage() {}
 
 func (x *Starved) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[13]
+	mi := &file_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1515,7 +1586,7 @@ func (x *Starved) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Starved.ProtoReflect.Descriptor instead.
 func (*Starved) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{13}
+	return file_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Starved) GetClient() string {
@@ -1566,7 +1637,7 @@ type ForwardReply struct {
 
 func (x *ForwardReply) Reset() {
 	*x = ForwardReply{}
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1578,7 +1649,7 @@ func (x *ForwardReply) String() string {
 func (*ForwardReply) ProtoMessage() {}
 
 func (x *ForwardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[14]
+	mi := &file_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1591,7 +1662,7 @@ func (x *ForwardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForwardReply.ProtoReflect.Descriptor instead.
 func (*ForwardReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{14}
+	return file_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ForwardReply) GetRefusal() Refusal {
@@ -1645,7 +1716,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +1728,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[15]
+	mi := &file_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +1741,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{15}
+	return file_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *LeaseRequest) GetNode() string {
@@ -1772,7 +1843,7 @@ type LeaseReply struct {
 
 func (x *LeaseReply) Reset() {
 	*x = LeaseReply{}
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1855,7 @@ func (x *LeaseReply) String() string {
 func (*LeaseReply) ProtoMessage() {}
 
 func (x *LeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[16]
+	mi := &file_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1868,7 @@ func (x *LeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseReply.ProtoReflect.Descriptor instead.
 func (*LeaseReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{16}
+	return file_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LeaseReply) GetNotLeader() bool {
@@ -1905,7 +1976,7 @@ type AnnounceRequest struct {
 
 func (x *AnnounceRequest) Reset() {
 	*x = AnnounceRequest{}
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1917,7 +1988,7 @@ func (x *AnnounceRequest) String() string {
 func (*AnnounceRequest) ProtoMessage() {}
 
 func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[17]
+	mi := &file_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1930,7 +2001,7 @@ func (x *AnnounceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRequest.ProtoReflect.Descriptor instead.
 func (*AnnounceRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{17}
+	return file_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *AnnounceRequest) GetInfo() []byte {
@@ -2010,7 +2081,7 @@ type AnnounceReply struct {
 
 func (x *AnnounceReply) Reset() {
 	*x = AnnounceReply{}
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2093,7 @@ func (x *AnnounceReply) String() string {
 func (*AnnounceReply) ProtoMessage() {}
 
 func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[18]
+	mi := &file_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2106,7 @@ func (x *AnnounceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceReply.ProtoReflect.Descriptor instead.
 func (*AnnounceReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{18}
+	return file_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AnnounceReply) GetNotLeader() bool {
@@ -2140,7 +2211,7 @@ type RetainedRequest struct {
 
 func (x *RetainedRequest) Reset() {
 	*x = RetainedRequest{}
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2223,7 @@ func (x *RetainedRequest) String() string {
 func (*RetainedRequest) ProtoMessage() {}
 
 func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[19]
+	mi := &file_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2236,7 @@ func (x *RetainedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedRequest.ProtoReflect.Descriptor instead.
 func (*RetainedRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{19}
+	return file_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RetainedRequest) GetGroup() uint32 {
@@ -2276,7 +2347,7 @@ type RetainedReply struct {
 
 func (x *RetainedReply) Reset() {
 	*x = RetainedReply{}
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2359,7 @@ func (x *RetainedReply) String() string {
 func (*RetainedReply) ProtoMessage() {}
 
 func (x *RetainedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[20]
+	mi := &file_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2372,7 @@ func (x *RetainedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedReply.ProtoReflect.Descriptor instead.
 func (*RetainedReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{20}
+	return file_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RetainedReply) GetNotLeader() bool {
@@ -2393,7 +2464,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2476,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[21]
+	mi := &file_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2489,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{21}
+	return file_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SettleRequest) GetRegister() uint32 {
@@ -2484,7 +2555,7 @@ type SettleReply struct {
 
 func (x *SettleReply) Reset() {
 	*x = SettleReply{}
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2496,7 +2567,7 @@ func (x *SettleReply) String() string {
 func (*SettleReply) ProtoMessage() {}
 
 func (x *SettleReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[22]
+	mi := &file_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2509,7 +2580,7 @@ func (x *SettleReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleReply.ProtoReflect.Descriptor instead.
 func (*SettleReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{22}
+	return file_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SettleReply) GetNotLeader() bool {
@@ -2551,7 +2622,7 @@ type TransferRequest struct {
 
 func (x *TransferRequest) Reset() {
 	*x = TransferRequest{}
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2634,7 @@ func (x *TransferRequest) String() string {
 func (*TransferRequest) ProtoMessage() {}
 
 func (x *TransferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[23]
+	mi := &file_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2647,7 @@ func (x *TransferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferRequest.ProtoReflect.Descriptor instead.
 func (*TransferRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{23}
+	return file_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *TransferRequest) GetTransfer() *Transfer {
@@ -2600,7 +2671,7 @@ type TransferReply struct {
 
 func (x *TransferReply) Reset() {
 	*x = TransferReply{}
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2683,7 @@ func (x *TransferReply) String() string {
 func (*TransferReply) ProtoMessage() {}
 
 func (x *TransferReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[24]
+	mi := &file_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2696,7 @@ func (x *TransferReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferReply.ProtoReflect.Descriptor instead.
 func (*TransferReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{24}
+	return file_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *TransferReply) GetNotLeader() bool {
@@ -2675,7 +2746,7 @@ type ArriveRequest struct {
 
 func (x *ArriveRequest) Reset() {
 	*x = ArriveRequest{}
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2687,7 +2758,7 @@ func (x *ArriveRequest) String() string {
 func (*ArriveRequest) ProtoMessage() {}
 
 func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[25]
+	mi := &file_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2700,7 +2771,7 @@ func (x *ArriveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveRequest.ProtoReflect.Descriptor instead.
 func (*ArriveRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{25}
+	return file_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ArriveRequest) GetGroup() uint32 {
@@ -2729,7 +2800,7 @@ type ArriveReply struct {
 
 func (x *ArriveReply) Reset() {
 	*x = ArriveReply{}
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2741,7 +2812,7 @@ func (x *ArriveReply) String() string {
 func (*ArriveReply) ProtoMessage() {}
 
 func (x *ArriveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[26]
+	mi := &file_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2754,7 +2825,7 @@ func (x *ArriveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArriveReply.ProtoReflect.Descriptor instead.
 func (*ArriveReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{26}
+	return file_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ArriveReply) GetNotLeader() bool {
@@ -2790,7 +2861,7 @@ type ReconfigureRequest struct {
 
 func (x *ReconfigureRequest) Reset() {
 	*x = ReconfigureRequest{}
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2802,7 +2873,7 @@ func (x *ReconfigureRequest) String() string {
 func (*ReconfigureRequest) ProtoMessage() {}
 
 func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[27]
+	mi := &file_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2815,7 +2886,7 @@ func (x *ReconfigureRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureRequest.ProtoReflect.Descriptor instead.
 func (*ReconfigureRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{27}
+	return file_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReconfigureRequest) GetGroup() uint32 {
@@ -2864,7 +2935,7 @@ type ReconfigureReply struct {
 
 func (x *ReconfigureReply) Reset() {
 	*x = ReconfigureReply{}
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2876,7 +2947,7 @@ func (x *ReconfigureReply) String() string {
 func (*ReconfigureReply) ProtoMessage() {}
 
 func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[28]
+	mi := &file_peer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2889,7 +2960,7 @@ func (x *ReconfigureReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReconfigureReply.ProtoReflect.Descriptor instead.
 func (*ReconfigureReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{28}
+	return file_peer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReconfigureReply) GetNotLeader() bool {
@@ -2984,7 +3055,7 @@ type OperateRequest struct {
 
 func (x *OperateRequest) Reset() {
 	*x = OperateRequest{}
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3067,7 @@ func (x *OperateRequest) String() string {
 func (*OperateRequest) ProtoMessage() {}
 
 func (x *OperateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[29]
+	mi := &file_peer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3080,7 @@ func (x *OperateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateRequest.ProtoReflect.Descriptor instead.
 func (*OperateRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{29}
+	return file_peer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OperateRequest) GetCommand() string {
@@ -3077,7 +3148,7 @@ type OperateReply struct {
 
 func (x *OperateReply) Reset() {
 	*x = OperateReply{}
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3089,7 +3160,7 @@ func (x *OperateReply) String() string {
 func (*OperateReply) ProtoMessage() {}
 
 func (x *OperateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[30]
+	mi := &file_peer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3102,7 +3173,7 @@ func (x *OperateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperateReply.ProtoReflect.Descriptor instead.
 func (*OperateReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{30}
+	return file_peer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OperateReply) GetNotLeader() bool {
@@ -3186,7 +3257,7 @@ type SessionsRequest struct {
 
 func (x *SessionsRequest) Reset() {
 	*x = SessionsRequest{}
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3198,7 +3269,7 @@ func (x *SessionsRequest) String() string {
 func (*SessionsRequest) ProtoMessage() {}
 
 func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[31]
+	mi := &file_peer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3211,7 +3282,7 @@ func (x *SessionsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsRequest.ProtoReflect.Descriptor instead.
 func (*SessionsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{31}
+	return file_peer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SessionsRequest) GetGroup() uint32 {
@@ -3366,14 +3437,16 @@ type SessionsReply struct {
 	// queue is absent if there is no such durable session.
 	Queue *QueueReply `protobuf:"bytes,10,opt,name=queue,proto3" json:"queue,omitempty"`
 	// payers has two of the users whose clients have sessions in the shard, or all if there are fewer.
-	Payers        []uint64 `protobuf:"fixed64,11,rep,packed,name=payers,proto3" json:"payers,omitempty"`
+	Payers []uint64 `protobuf:"fixed64,11,rep,packed,name=payers,proto3" json:"payers,omitempty"`
+	// owners are those that have most of queued.
+	Owners        []*OwnerEntries `protobuf:"bytes,12,rep,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionsReply) Reset() {
 	*x = SessionsReply{}
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3385,7 +3458,7 @@ func (x *SessionsReply) String() string {
 func (*SessionsReply) ProtoMessage() {}
 
 func (x *SessionsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[32]
+	mi := &file_peer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3398,7 +3471,7 @@ func (x *SessionsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionsReply.ProtoReflect.Descriptor instead.
 func (*SessionsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{32}
+	return file_peer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SessionsReply) GetNotLeader() bool {
@@ -3478,6 +3551,13 @@ func (x *SessionsReply) GetPayers() []uint64 {
 	return nil
 }
 
+func (x *SessionsReply) GetOwners() []*OwnerEntries {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
+}
+
 // QueueTopics are the distinct topics of a part of a queue.
 type QueueTopics struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -3493,7 +3573,7 @@ type QueueTopics struct {
 
 func (x *QueueTopics) Reset() {
 	*x = QueueTopics{}
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3505,7 +3585,7 @@ func (x *QueueTopics) String() string {
 func (*QueueTopics) ProtoMessage() {}
 
 func (x *QueueTopics) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[33]
+	mi := &file_peer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3518,7 +3598,7 @@ func (x *QueueTopics) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueTopics.ProtoReflect.Descriptor instead.
 func (*QueueTopics) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{33}
+	return file_peer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QueueTopics) GetNames() []string {
@@ -3574,7 +3654,7 @@ type ConnectorInfo struct {
 
 func (x *ConnectorInfo) Reset() {
 	*x = ConnectorInfo{}
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3666,7 @@ func (x *ConnectorInfo) String() string {
 func (*ConnectorInfo) ProtoMessage() {}
 
 func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[34]
+	mi := &file_peer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3679,7 @@ func (x *ConnectorInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectorInfo.ProtoReflect.Descriptor instead.
 func (*ConnectorInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{34}
+	return file_peer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConnectorInfo) GetSession() *SessionInfo {
@@ -3712,7 +3792,7 @@ type SessionInfo struct {
 
 func (x *SessionInfo) Reset() {
 	*x = SessionInfo{}
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3724,7 +3804,7 @@ func (x *SessionInfo) String() string {
 func (*SessionInfo) ProtoMessage() {}
 
 func (x *SessionInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[35]
+	mi := &file_peer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3737,7 +3817,7 @@ func (x *SessionInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionInfo.ProtoReflect.Descriptor instead.
 func (*SessionInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{35}
+	return file_peer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SessionInfo) GetClient() string {
@@ -3900,7 +3980,7 @@ type ClientsRequest struct {
 
 func (x *ClientsRequest) Reset() {
 	*x = ClientsRequest{}
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3912,7 +3992,7 @@ func (x *ClientsRequest) String() string {
 func (*ClientsRequest) ProtoMessage() {}
 
 func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[36]
+	mi := &file_peer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3925,7 +4005,7 @@ func (x *ClientsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsRequest.ProtoReflect.Descriptor instead.
 func (*ClientsRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{36}
+	return file_peer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ClientsRequest) GetBoot() uint64 {
@@ -3959,7 +4039,7 @@ type ClientsReply struct {
 
 func (x *ClientsReply) Reset() {
 	*x = ClientsReply{}
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3971,7 +4051,7 @@ func (x *ClientsReply) String() string {
 func (*ClientsReply) ProtoMessage() {}
 
 func (x *ClientsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[37]
+	mi := &file_peer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3984,7 +4064,7 @@ func (x *ClientsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientsReply.ProtoReflect.Descriptor instead.
 func (*ClientsReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{37}
+	return file_peer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ClientsReply) GetClients() []*ClientInfo {
@@ -4013,7 +4093,7 @@ type ClientInfo struct {
 
 func (x *ClientInfo) Reset() {
 	*x = ClientInfo{}
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4025,7 +4105,7 @@ func (x *ClientInfo) String() string {
 func (*ClientInfo) ProtoMessage() {}
 
 func (x *ClientInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[38]
+	mi := &file_peer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4038,7 +4118,7 @@ func (x *ClientInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientInfo.ProtoReflect.Descriptor instead.
 func (*ClientInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{38}
+	return file_peer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ClientInfo) GetClient() string {
@@ -4103,7 +4183,7 @@ type AskRequest struct {
 
 func (x *AskRequest) Reset() {
 	*x = AskRequest{}
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4115,7 +4195,7 @@ func (x *AskRequest) String() string {
 func (*AskRequest) ProtoMessage() {}
 
 func (x *AskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[39]
+	mi := &file_peer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4128,7 +4208,7 @@ func (x *AskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskRequest.ProtoReflect.Descriptor instead.
 func (*AskRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{39}
+	return file_peer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AskRequest) GetQuestion() string {
@@ -4154,7 +4234,7 @@ type AskReply struct {
 
 func (x *AskReply) Reset() {
 	*x = AskReply{}
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4166,7 +4246,7 @@ func (x *AskReply) String() string {
 func (*AskReply) ProtoMessage() {}
 
 func (x *AskReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[40]
+	mi := &file_peer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4179,7 +4259,7 @@ func (x *AskReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AskReply.ProtoReflect.Descriptor instead.
 func (*AskReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{40}
+	return file_peer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AskReply) GetAnswer() []byte {
@@ -4202,7 +4282,7 @@ type RegistersRequest struct {
 
 func (x *RegistersRequest) Reset() {
 	*x = RegistersRequest{}
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4214,7 +4294,7 @@ func (x *RegistersRequest) String() string {
 func (*RegistersRequest) ProtoMessage() {}
 
 func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[41]
+	mi := &file_peer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4227,7 +4307,7 @@ func (x *RegistersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersRequest.ProtoReflect.Descriptor instead.
 func (*RegistersRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{41}
+	return file_peer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RegistersRequest) GetGroup() uint32 {
@@ -4271,7 +4351,7 @@ type RegistersReply struct {
 
 func (x *RegistersReply) Reset() {
 	*x = RegistersReply{}
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4283,7 +4363,7 @@ func (x *RegistersReply) String() string {
 func (*RegistersReply) ProtoMessage() {}
 
 func (x *RegistersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[42]
+	mi := &file_peer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4296,7 +4376,7 @@ func (x *RegistersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegistersReply.ProtoReflect.Descriptor instead.
 func (*RegistersReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{42}
+	return file_peer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RegistersReply) GetNotLeader() bool {
@@ -4349,7 +4429,7 @@ type RegisterInfo struct {
 
 func (x *RegisterInfo) Reset() {
 	*x = RegisterInfo{}
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4361,7 +4441,7 @@ func (x *RegisterInfo) String() string {
 func (*RegisterInfo) ProtoMessage() {}
 
 func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[43]
+	mi := &file_peer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4374,7 +4454,7 @@ func (x *RegisterInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterInfo.ProtoReflect.Descriptor instead.
 func (*RegisterInfo) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{43}
+	return file_peer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RegisterInfo) GetTopic() string {
@@ -4423,7 +4503,7 @@ type KickRequest struct {
 
 func (x *KickRequest) Reset() {
 	*x = KickRequest{}
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4435,7 +4515,7 @@ func (x *KickRequest) String() string {
 func (*KickRequest) ProtoMessage() {}
 
 func (x *KickRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[44]
+	mi := &file_peer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4448,7 +4528,7 @@ func (x *KickRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickRequest.ProtoReflect.Descriptor instead.
 func (*KickRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{44}
+	return file_peer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *KickRequest) GetClient() string {
@@ -4482,7 +4562,7 @@ type KickReply struct {
 
 func (x *KickReply) Reset() {
 	*x = KickReply{}
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4574,7 @@ func (x *KickReply) String() string {
 func (*KickReply) ProtoMessage() {}
 
 func (x *KickReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[45]
+	mi := &file_peer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4587,7 @@ func (x *KickReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KickReply.ProtoReflect.Descriptor instead.
 func (*KickReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{45}
+	return file_peer_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *KickReply) GetFound() bool {
@@ -4532,7 +4612,7 @@ type TakeoverRequest struct {
 
 func (x *TakeoverRequest) Reset() {
 	*x = TakeoverRequest{}
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4544,7 +4624,7 @@ func (x *TakeoverRequest) String() string {
 func (*TakeoverRequest) ProtoMessage() {}
 
 func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[46]
+	mi := &file_peer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4557,7 +4637,7 @@ func (x *TakeoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverRequest.ProtoReflect.Descriptor instead.
 func (*TakeoverRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{46}
+	return file_peer_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *TakeoverRequest) GetClient() string {
@@ -4598,7 +4678,7 @@ type Connection struct {
 
 func (x *Connection) Reset() {
 	*x = Connection{}
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4610,7 +4690,7 @@ func (x *Connection) String() string {
 func (*Connection) ProtoMessage() {}
 
 func (x *Connection) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[47]
+	mi := &file_peer_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4623,7 +4703,7 @@ func (x *Connection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Connection.ProtoReflect.Descriptor instead.
 func (*Connection) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{47}
+	return file_peer_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Connection) GetClient() string {
@@ -4650,7 +4730,7 @@ type TakeoverReply struct {
 
 func (x *TakeoverReply) Reset() {
 	*x = TakeoverReply{}
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4742,7 @@ func (x *TakeoverReply) String() string {
 func (*TakeoverReply) ProtoMessage() {}
 
 func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[48]
+	mi := &file_peer_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4755,7 @@ func (x *TakeoverReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeoverReply.ProtoReflect.Descriptor instead.
 func (*TakeoverReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{48}
+	return file_peer_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *TakeoverReply) GetListed() bool {
@@ -4701,7 +4781,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4713,7 +4793,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[49]
+	mi := &file_peer_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4726,7 +4806,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{49}
+	return file_peer_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AwaitRequest) GetGroup() uint32 {
@@ -4778,7 +4858,7 @@ type AwaitQuestion struct {
 
 func (x *AwaitQuestion) Reset() {
 	*x = AwaitQuestion{}
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4790,7 +4870,7 @@ func (x *AwaitQuestion) String() string {
 func (*AwaitQuestion) ProtoMessage() {}
 
 func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[50]
+	mi := &file_peer_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4803,7 +4883,7 @@ func (x *AwaitQuestion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitQuestion.ProtoReflect.Descriptor instead.
 func (*AwaitQuestion) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{50}
+	return file_peer_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AwaitQuestion) GetClient() string {
@@ -4848,7 +4928,7 @@ type AwaitReply struct {
 
 func (x *AwaitReply) Reset() {
 	*x = AwaitReply{}
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4860,7 +4940,7 @@ func (x *AwaitReply) String() string {
 func (*AwaitReply) ProtoMessage() {}
 
 func (x *AwaitReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[51]
+	mi := &file_peer_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4873,7 +4953,7 @@ func (x *AwaitReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitReply.ProtoReflect.Descriptor instead.
 func (*AwaitReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{51}
+	return file_peer_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AwaitReply) GetNotLeader() bool {
@@ -4950,7 +5030,7 @@ type AwaitAnswer struct {
 
 func (x *AwaitAnswer) Reset() {
 	*x = AwaitAnswer{}
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4962,7 +5042,7 @@ func (x *AwaitAnswer) String() string {
 func (*AwaitAnswer) ProtoMessage() {}
 
 func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[52]
+	mi := &file_peer_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4975,7 +5055,7 @@ func (x *AwaitAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitAnswer.ProtoReflect.Descriptor instead.
 func (*AwaitAnswer) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{52}
+	return file_peer_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AwaitAnswer) GetPlace() uint32 {
@@ -5026,7 +5106,7 @@ type HelloRequest struct {
 
 func (x *HelloRequest) Reset() {
 	*x = HelloRequest{}
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5038,7 +5118,7 @@ func (x *HelloRequest) String() string {
 func (*HelloRequest) ProtoMessage() {}
 
 func (x *HelloRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[53]
+	mi := &file_peer_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5051,7 +5131,7 @@ func (x *HelloRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloRequest.ProtoReflect.Descriptor instead.
 func (*HelloRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{53}
+	return file_peer_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *HelloRequest) GetClusterId() string {
@@ -5110,7 +5190,7 @@ type HelloReply struct {
 
 func (x *HelloReply) Reset() {
 	*x = HelloReply{}
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5122,7 +5202,7 @@ func (x *HelloReply) String() string {
 func (*HelloReply) ProtoMessage() {}
 
 func (x *HelloReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[54]
+	mi := &file_peer_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5135,7 +5215,7 @@ func (x *HelloReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloReply.ProtoReflect.Descriptor instead.
 func (*HelloReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{54}
+	return file_peer_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HelloReply) GetNode() string {
@@ -5291,7 +5371,7 @@ type Promise struct {
 
 func (x *Promise) Reset() {
 	*x = Promise{}
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5303,7 +5383,7 @@ func (x *Promise) String() string {
 func (*Promise) ProtoMessage() {}
 
 func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[55]
+	mi := &file_peer_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5316,7 +5396,7 @@ func (x *Promise) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Promise.ProtoReflect.Descriptor instead.
 func (*Promise) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{55}
+	return file_peer_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Promise) GetMembers() []string {
@@ -5349,7 +5429,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5361,7 +5441,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[56]
+	mi := &file_peer_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5374,7 +5454,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{56}
+	return file_peer_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *WatchRequest) GetClient() string {
@@ -5419,7 +5499,7 @@ type WatchReply struct {
 
 func (x *WatchReply) Reset() {
 	*x = WatchReply{}
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5431,7 +5511,7 @@ func (x *WatchReply) String() string {
 func (*WatchReply) ProtoMessage() {}
 
 func (x *WatchReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[57]
+	mi := &file_peer_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5444,7 +5524,7 @@ func (x *WatchReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchReply.ProtoReflect.Descriptor instead.
 func (*WatchReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{57}
+	return file_peer_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *WatchReply) GetEvents() []byte {
@@ -5472,7 +5552,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5484,7 +5564,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[58]
+	mi := &file_peer_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5497,7 +5577,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{58}
+	return file_peer_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HoldRequest) GetGroup() uint32 {
@@ -5519,7 +5599,7 @@ type HoldReply struct {
 
 func (x *HoldReply) Reset() {
 	*x = HoldReply{}
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5531,7 +5611,7 @@ func (x *HoldReply) String() string {
 func (*HoldReply) ProtoMessage() {}
 
 func (x *HoldReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[59]
+	mi := &file_peer_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5544,7 +5624,7 @@ func (x *HoldReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReply.ProtoReflect.Descriptor instead.
 func (*HoldReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{59}
+	return file_peer_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *HoldReply) GetTerm() uint64 {
@@ -5576,7 +5656,7 @@ type CopyRequest struct {
 
 func (x *CopyRequest) Reset() {
 	*x = CopyRequest{}
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5588,7 +5668,7 @@ func (x *CopyRequest) String() string {
 func (*CopyRequest) ProtoMessage() {}
 
 func (x *CopyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[60]
+	mi := &file_peer_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5601,7 +5681,7 @@ func (x *CopyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyRequest.ProtoReflect.Descriptor instead.
 func (*CopyRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{60}
+	return file_peer_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CopyRequest) GetGroup() uint32 {
@@ -5647,7 +5727,7 @@ type LoadRequest struct {
 
 func (x *LoadRequest) Reset() {
 	*x = LoadRequest{}
-	mi := &file_peer_proto_msgTypes[61]
+	mi := &file_peer_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5659,7 +5739,7 @@ func (x *LoadRequest) String() string {
 func (*LoadRequest) ProtoMessage() {}
 
 func (x *LoadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[61]
+	mi := &file_peer_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5672,7 +5752,7 @@ func (x *LoadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRequest.ProtoReflect.Descriptor instead.
 func (*LoadRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{61}
+	return file_peer_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *LoadRequest) GetGroup() uint32 {
@@ -5718,7 +5798,7 @@ type LoadReply struct {
 
 func (x *LoadReply) Reset() {
 	*x = LoadReply{}
-	mi := &file_peer_proto_msgTypes[62]
+	mi := &file_peer_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5730,7 +5810,7 @@ func (x *LoadReply) String() string {
 func (*LoadReply) ProtoMessage() {}
 
 func (x *LoadReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[62]
+	mi := &file_peer_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5743,7 +5823,7 @@ func (x *LoadReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReply.ProtoReflect.Descriptor instead.
 func (*LoadReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{62}
+	return file_peer_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *LoadReply) GetNotLeader() bool {
@@ -5825,7 +5905,7 @@ type QueueRequest struct {
 
 func (x *QueueRequest) Reset() {
 	*x = QueueRequest{}
-	mi := &file_peer_proto_msgTypes[63]
+	mi := &file_peer_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5837,7 +5917,7 @@ func (x *QueueRequest) String() string {
 func (*QueueRequest) ProtoMessage() {}
 
 func (x *QueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[63]
+	mi := &file_peer_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5850,7 +5930,7 @@ func (x *QueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRequest.ProtoReflect.Descriptor instead.
 func (*QueueRequest) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{63}
+	return file_peer_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *QueueRequest) GetAction() QueueRequest_Action {
@@ -5939,7 +6019,7 @@ type QueueReply struct {
 
 func (x *QueueReply) Reset() {
 	*x = QueueReply{}
-	mi := &file_peer_proto_msgTypes[64]
+	mi := &file_peer_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5951,7 +6031,7 @@ func (x *QueueReply) String() string {
 func (*QueueReply) ProtoMessage() {}
 
 func (x *QueueReply) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[64]
+	mi := &file_peer_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5964,7 +6044,7 @@ func (x *QueueReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueReply.ProtoReflect.Descriptor instead.
 func (*QueueReply) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{64}
+	return file_peer_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *QueueReply) GetQueued() uint64 {
@@ -6046,7 +6126,7 @@ type QueuedMessage struct {
 
 func (x *QueuedMessage) Reset() {
 	*x = QueuedMessage{}
-	mi := &file_peer_proto_msgTypes[65]
+	mi := &file_peer_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6058,7 +6138,7 @@ func (x *QueuedMessage) String() string {
 func (*QueuedMessage) ProtoMessage() {}
 
 func (x *QueuedMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[65]
+	mi := &file_peer_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6071,7 +6151,7 @@ func (x *QueuedMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueuedMessage.ProtoReflect.Descriptor instead.
 func (*QueuedMessage) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{65}
+	return file_peer_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *QueuedMessage) GetMessage() *Message {
@@ -6142,7 +6222,7 @@ type QueueRange struct {
 
 func (x *QueueRange) Reset() {
 	*x = QueueRange{}
-	mi := &file_peer_proto_msgTypes[66]
+	mi := &file_peer_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6154,7 +6234,7 @@ func (x *QueueRange) String() string {
 func (*QueueRange) ProtoMessage() {}
 
 func (x *QueueRange) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[66]
+	mi := &file_peer_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6167,7 +6247,7 @@ func (x *QueueRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRange.ProtoReflect.Descriptor instead.
 func (*QueueRange) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{66}
+	return file_peer_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *QueueRange) GetMessages() uint64 {
@@ -6210,7 +6290,7 @@ type DiskSpace struct {
 
 func (x *DiskSpace) Reset() {
 	*x = DiskSpace{}
-	mi := &file_peer_proto_msgTypes[67]
+	mi := &file_peer_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6222,7 +6302,7 @@ func (x *DiskSpace) String() string {
 func (*DiskSpace) ProtoMessage() {}
 
 func (x *DiskSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[67]
+	mi := &file_peer_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6235,7 +6315,7 @@ func (x *DiskSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskSpace.ProtoReflect.Descriptor instead.
 func (*DiskSpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{67}
+	return file_peer_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DiskSpace) GetCapacity() uint64 {
@@ -6291,7 +6371,7 @@ type ShardSpace struct {
 
 func (x *ShardSpace) Reset() {
 	*x = ShardSpace{}
-	mi := &file_peer_proto_msgTypes[68]
+	mi := &file_peer_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6303,7 +6383,7 @@ func (x *ShardSpace) String() string {
 func (*ShardSpace) ProtoMessage() {}
 
 func (x *ShardSpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[68]
+	mi := &file_peer_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6316,7 +6396,7 @@ func (x *ShardSpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardSpace.ProtoReflect.Descriptor instead.
 func (*ShardSpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{68}
+	return file_peer_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ShardSpace) GetGroup() uint32 {
@@ -6372,7 +6452,7 @@ type HistorySpace struct {
 
 func (x *HistorySpace) Reset() {
 	*x = HistorySpace{}
-	mi := &file_peer_proto_msgTypes[69]
+	mi := &file_peer_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6384,7 +6464,7 @@ func (x *HistorySpace) String() string {
 func (*HistorySpace) ProtoMessage() {}
 
 func (x *HistorySpace) ProtoReflect() protoreflect.Message {
-	mi := &file_peer_proto_msgTypes[69]
+	mi := &file_peer_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6397,7 +6477,7 @@ func (x *HistorySpace) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistorySpace.ProtoReflect.Descriptor instead.
 func (*HistorySpace) Descriptor() ([]byte, []int) {
-	return file_peer_proto_rawDescGZIP(), []int{69}
+	return file_peer_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *HistorySpace) GetUsed() uint64 {
@@ -6530,12 +6610,16 @@ const file_peer_proto_rawDesc = "" +
 	"\x0evolatile_picks\x18\f \x03(\v2\x15.shoal.v1.MessagePickR\rvolatilePicks\x120\n" +
 	"\tslowdowns\x18\r \x03(\v2\x12.shoal.v1.SlowdownR\tslowdowns\x12\x14\n" +
 	"\x05order\x18\x0e \x03(\rR\x05order\x12\x16\n" +
-	"\x06origin\x18\x0f \x01(\x04R\x06origin\"\x92\x01\n" +
+	"\x06origin\x18\x0f \x01(\x04R\x06origin\"\xc8\x01\n" +
 	"\bSlowdown\x123\n" +
 	"\vsubscribers\x18\x01 \x03(\v2\x11.shoal.v1.StarvedR\vsubscribers\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\rR\x05group\x12$\n" +
 	"\x05stops\x18\x03 \x03(\v2\x0e.shoal.v1.StopR\x05stops\x12\x15\n" +
-	"\x06is_cut\x18\x04 \x01(\bR\x05isCut\"\xc5\x01\n" +
+	"\x06is_cut\x18\x04 \x01(\bR\x05isCut\x124\n" +
+	"\bprogress\x18\x05 \x03(\v2\x18.shoal.v1.ReaderProgressR\bprogress\"D\n" +
+	"\x0eReaderProgress\x12\x16\n" +
+	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1a\n" +
+	"\bfinished\x18\x02 \x01(\x04R\bfinished\"\xdd\x01\n" +
 	"\x04Stop\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12+\n" +
@@ -6543,7 +6627,8 @@ const file_peer_proto_rawDesc = "" +
 	"\bno_local\x18\x04 \x01(\bR\anoLocal\x12\x14\n" +
 	"\x05payer\x18\x05 \x01(\x06R\x05payer\x12\x17\n" +
 	"\ais_read\x18\x06 \x01(\bR\x06isRead\x12\x14\n" +
-	"\x05limit\x18\a \x01(\tR\x05limit\"\x96\x01\n" +
+	"\x05limit\x18\a \x01(\tR\x05limit\x12\x16\n" +
+	"\x06blocks\x18\b \x01(\bR\x06blocks\"\x96\x01\n" +
 	"\aStarved\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x14\n" +
@@ -6728,7 +6813,7 @@ const file_peer_proto_rawDesc = "" +
 	"\x05notes\x18\x12 \x01(\bR\x05notes\x12\x1f\n" +
 	"\vuser_limits\x18\x13 \x01(\bR\n" +
 	"userLimitsB\x0f\n" +
-	"\r_topics_after\"\x8d\x03\n" +
+	"\r_topics_after\"\xbd\x03\n" +
 	"\rSessionsReply\x12\x1d\n" +
 	"\n" +
 	"not_leader\x18\x01 \x01(\bR\tnotLeader\x12\x16\n" +
@@ -6744,7 +6829,8 @@ const file_peer_proto_rawDesc = "" +
 	"\x06topics\x18\t \x01(\v2\x15.shoal.v1.QueueTopicsR\x06topics\x12*\n" +
 	"\x05queue\x18\n" +
 	" \x01(\v2\x14.shoal.v1.QueueReplyR\x05queue\x12\x16\n" +
-	"\x06payers\x18\v \x03(\x06R\x06payersB\t\n" +
+	"\x06payers\x18\v \x03(\x06R\x06payers\x12.\n" +
+	"\x06owners\x18\f \x03(\v2\x16.shoal.v1.OwnerEntriesR\x06ownersB\t\n" +
 	"\a_queued\"e\n" +
 	"\vQueueTopics\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\tR\x05names\x12\x12\n" +
@@ -7013,7 +7099,7 @@ func file_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 70)
+var file_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
 var file_peer_proto_goTypes = []any{
 	(ReconfigureRequest_Change)(0), // 0: shoal.v1.ReconfigureRequest.Change
 	(QueueRequest_Action)(0),       // 1: shoal.v1.QueueRequest.Action
@@ -7029,149 +7115,153 @@ var file_peer_proto_goTypes = []any{
 	(*Notice)(nil),                 // 11: shoal.v1.Notice
 	(*ForwardRequest)(nil),         // 12: shoal.v1.ForwardRequest
 	(*Slowdown)(nil),               // 13: shoal.v1.Slowdown
-	(*Stop)(nil),                   // 14: shoal.v1.Stop
-	(*Starved)(nil),                // 15: shoal.v1.Starved
-	(*ForwardReply)(nil),           // 16: shoal.v1.ForwardReply
-	(*LeaseRequest)(nil),           // 17: shoal.v1.LeaseRequest
-	(*LeaseReply)(nil),             // 18: shoal.v1.LeaseReply
-	(*AnnounceRequest)(nil),        // 19: shoal.v1.AnnounceRequest
-	(*AnnounceReply)(nil),          // 20: shoal.v1.AnnounceReply
-	(*RetainedRequest)(nil),        // 21: shoal.v1.RetainedRequest
-	(*RetainedReply)(nil),          // 22: shoal.v1.RetainedReply
-	(*SettleRequest)(nil),          // 23: shoal.v1.SettleRequest
-	(*SettleReply)(nil),            // 24: shoal.v1.SettleReply
-	(*TransferRequest)(nil),        // 25: shoal.v1.TransferRequest
-	(*TransferReply)(nil),          // 26: shoal.v1.TransferReply
-	(*ArriveRequest)(nil),          // 27: shoal.v1.ArriveRequest
-	(*ArriveReply)(nil),            // 28: shoal.v1.ArriveReply
-	(*ReconfigureRequest)(nil),     // 29: shoal.v1.ReconfigureRequest
-	(*ReconfigureReply)(nil),       // 30: shoal.v1.ReconfigureReply
-	(*OperateRequest)(nil),         // 31: shoal.v1.OperateRequest
-	(*OperateReply)(nil),           // 32: shoal.v1.OperateReply
-	(*SessionsRequest)(nil),        // 33: shoal.v1.SessionsRequest
-	(*SessionsReply)(nil),          // 34: shoal.v1.SessionsReply
-	(*QueueTopics)(nil),            // 35: shoal.v1.QueueTopics
-	(*ConnectorInfo)(nil),          // 36: shoal.v1.ConnectorInfo
-	(*SessionInfo)(nil),            // 37: shoal.v1.SessionInfo
-	(*ClientsRequest)(nil),         // 38: shoal.v1.ClientsRequest
-	(*ClientsReply)(nil),           // 39: shoal.v1.ClientsReply
-	(*ClientInfo)(nil),             // 40: shoal.v1.ClientInfo
-	(*AskRequest)(nil),             // 41: shoal.v1.AskRequest
-	(*AskReply)(nil),               // 42: shoal.v1.AskReply
-	(*RegistersRequest)(nil),       // 43: shoal.v1.RegistersRequest
-	(*RegistersReply)(nil),         // 44: shoal.v1.RegistersReply
-	(*RegisterInfo)(nil),           // 45: shoal.v1.RegisterInfo
-	(*KickRequest)(nil),            // 46: shoal.v1.KickRequest
-	(*KickReply)(nil),              // 47: shoal.v1.KickReply
-	(*TakeoverRequest)(nil),        // 48: shoal.v1.TakeoverRequest
-	(*Connection)(nil),             // 49: shoal.v1.Connection
-	(*TakeoverReply)(nil),          // 50: shoal.v1.TakeoverReply
-	(*AwaitRequest)(nil),           // 51: shoal.v1.AwaitRequest
-	(*AwaitQuestion)(nil),          // 52: shoal.v1.AwaitQuestion
-	(*AwaitReply)(nil),             // 53: shoal.v1.AwaitReply
-	(*AwaitAnswer)(nil),            // 54: shoal.v1.AwaitAnswer
-	(*HelloRequest)(nil),           // 55: shoal.v1.HelloRequest
-	(*HelloReply)(nil),             // 56: shoal.v1.HelloReply
-	(*Promise)(nil),                // 57: shoal.v1.Promise
-	(*WatchRequest)(nil),           // 58: shoal.v1.WatchRequest
-	(*WatchReply)(nil),             // 59: shoal.v1.WatchReply
-	(*HoldRequest)(nil),            // 60: shoal.v1.HoldRequest
-	(*HoldReply)(nil),              // 61: shoal.v1.HoldReply
-	(*CopyRequest)(nil),            // 62: shoal.v1.CopyRequest
-	(*LoadRequest)(nil),            // 63: shoal.v1.LoadRequest
-	(*LoadReply)(nil),              // 64: shoal.v1.LoadReply
-	(*QueueRequest)(nil),           // 65: shoal.v1.QueueRequest
-	(*QueueReply)(nil),             // 66: shoal.v1.QueueReply
-	(*QueuedMessage)(nil),          // 67: shoal.v1.QueuedMessage
-	(*QueueRange)(nil),             // 68: shoal.v1.QueueRange
-	(*DiskSpace)(nil),              // 69: shoal.v1.DiskSpace
-	(*ShardSpace)(nil),             // 70: shoal.v1.ShardSpace
-	(*HistorySpace)(nil),           // 71: shoal.v1.HistorySpace
-	(*BatchAnswer)(nil),            // 72: shoal.v1.BatchAnswer
-	(*Message)(nil),                // 73: shoal.v1.Message
-	(*Pick)(nil),                   // 74: shoal.v1.Pick
-	(*ReceiveRule)(nil),            // 75: shoal.v1.ReceiveRule
-	(Refusal)(0),                   // 76: shoal.v1.Refusal
-	(*Transfer)(nil),               // 77: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 78: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 79: shoal.v1.ChangeUsers
-	(*ConnectorState)(nil),         // 80: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 81: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 82: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 83: shoal.v1.Subscription
-	(*HistoryUnread)(nil),          // 84: shoal.v1.HistoryUnread
-	(*HistoryReplay)(nil),          // 85: shoal.v1.HistoryReplay
-	(*Owner)(nil),                  // 86: shoal.v1.Owner
-	(*HistoryReaders)(nil),         // 87: shoal.v1.HistoryReaders
-	(*GiveUp)(nil),                 // 88: shoal.v1.GiveUp
+	(*ReaderProgress)(nil),         // 14: shoal.v1.ReaderProgress
+	(*Stop)(nil),                   // 15: shoal.v1.Stop
+	(*Starved)(nil),                // 16: shoal.v1.Starved
+	(*ForwardReply)(nil),           // 17: shoal.v1.ForwardReply
+	(*LeaseRequest)(nil),           // 18: shoal.v1.LeaseRequest
+	(*LeaseReply)(nil),             // 19: shoal.v1.LeaseReply
+	(*AnnounceRequest)(nil),        // 20: shoal.v1.AnnounceRequest
+	(*AnnounceReply)(nil),          // 21: shoal.v1.AnnounceReply
+	(*RetainedRequest)(nil),        // 22: shoal.v1.RetainedRequest
+	(*RetainedReply)(nil),          // 23: shoal.v1.RetainedReply
+	(*SettleRequest)(nil),          // 24: shoal.v1.SettleRequest
+	(*SettleReply)(nil),            // 25: shoal.v1.SettleReply
+	(*TransferRequest)(nil),        // 26: shoal.v1.TransferRequest
+	(*TransferReply)(nil),          // 27: shoal.v1.TransferReply
+	(*ArriveRequest)(nil),          // 28: shoal.v1.ArriveRequest
+	(*ArriveReply)(nil),            // 29: shoal.v1.ArriveReply
+	(*ReconfigureRequest)(nil),     // 30: shoal.v1.ReconfigureRequest
+	(*ReconfigureReply)(nil),       // 31: shoal.v1.ReconfigureReply
+	(*OperateRequest)(nil),         // 32: shoal.v1.OperateRequest
+	(*OperateReply)(nil),           // 33: shoal.v1.OperateReply
+	(*SessionsRequest)(nil),        // 34: shoal.v1.SessionsRequest
+	(*SessionsReply)(nil),          // 35: shoal.v1.SessionsReply
+	(*QueueTopics)(nil),            // 36: shoal.v1.QueueTopics
+	(*ConnectorInfo)(nil),          // 37: shoal.v1.ConnectorInfo
+	(*SessionInfo)(nil),            // 38: shoal.v1.SessionInfo
+	(*ClientsRequest)(nil),         // 39: shoal.v1.ClientsRequest
+	(*ClientsReply)(nil),           // 40: shoal.v1.ClientsReply
+	(*ClientInfo)(nil),             // 41: shoal.v1.ClientInfo
+	(*AskRequest)(nil),             // 42: shoal.v1.AskRequest
+	(*AskReply)(nil),               // 43: shoal.v1.AskReply
+	(*RegistersRequest)(nil),       // 44: shoal.v1.RegistersRequest
+	(*RegistersReply)(nil),         // 45: shoal.v1.RegistersReply
+	(*RegisterInfo)(nil),           // 46: shoal.v1.RegisterInfo
+	(*KickRequest)(nil),            // 47: shoal.v1.KickRequest
+	(*KickReply)(nil),              // 48: shoal.v1.KickReply
+	(*TakeoverRequest)(nil),        // 49: shoal.v1.TakeoverRequest
+	(*Connection)(nil),             // 50: shoal.v1.Connection
+	(*TakeoverReply)(nil),          // 51: shoal.v1.TakeoverReply
+	(*AwaitRequest)(nil),           // 52: shoal.v1.AwaitRequest
+	(*AwaitQuestion)(nil),          // 53: shoal.v1.AwaitQuestion
+	(*AwaitReply)(nil),             // 54: shoal.v1.AwaitReply
+	(*AwaitAnswer)(nil),            // 55: shoal.v1.AwaitAnswer
+	(*HelloRequest)(nil),           // 56: shoal.v1.HelloRequest
+	(*HelloReply)(nil),             // 57: shoal.v1.HelloReply
+	(*Promise)(nil),                // 58: shoal.v1.Promise
+	(*WatchRequest)(nil),           // 59: shoal.v1.WatchRequest
+	(*WatchReply)(nil),             // 60: shoal.v1.WatchReply
+	(*HoldRequest)(nil),            // 61: shoal.v1.HoldRequest
+	(*HoldReply)(nil),              // 62: shoal.v1.HoldReply
+	(*CopyRequest)(nil),            // 63: shoal.v1.CopyRequest
+	(*LoadRequest)(nil),            // 64: shoal.v1.LoadRequest
+	(*LoadReply)(nil),              // 65: shoal.v1.LoadReply
+	(*QueueRequest)(nil),           // 66: shoal.v1.QueueRequest
+	(*QueueReply)(nil),             // 67: shoal.v1.QueueReply
+	(*QueuedMessage)(nil),          // 68: shoal.v1.QueuedMessage
+	(*QueueRange)(nil),             // 69: shoal.v1.QueueRange
+	(*DiskSpace)(nil),              // 70: shoal.v1.DiskSpace
+	(*ShardSpace)(nil),             // 71: shoal.v1.ShardSpace
+	(*HistorySpace)(nil),           // 72: shoal.v1.HistorySpace
+	(*BatchAnswer)(nil),            // 73: shoal.v1.BatchAnswer
+	(*Message)(nil),                // 74: shoal.v1.Message
+	(*Pick)(nil),                   // 75: shoal.v1.Pick
+	(*ReceiveRule)(nil),            // 76: shoal.v1.ReceiveRule
+	(Refusal)(0),                   // 77: shoal.v1.Refusal
+	(*Transfer)(nil),               // 78: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 79: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 80: shoal.v1.ChangeUsers
+	(*OwnerEntries)(nil),           // 81: shoal.v1.OwnerEntries
+	(*ConnectorState)(nil),         // 82: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 83: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 84: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 85: shoal.v1.Subscription
+	(*HistoryUnread)(nil),          // 86: shoal.v1.HistoryUnread
+	(*HistoryReplay)(nil),          // 87: shoal.v1.HistoryReplay
+	(*Owner)(nil),                  // 88: shoal.v1.Owner
+	(*HistoryReaders)(nil),         // 89: shoal.v1.HistoryReaders
+	(*GiveUp)(nil),                 // 90: shoal.v1.GiveUp
 }
 var file_peer_proto_depIdxs = []int32{
-	72, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
+	73, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
 	6,  // 1: shoal.v1.FeedRequest.fetches:type_name -> shoal.v1.Fetch
-	73, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
+	74, // 2: shoal.v1.FeedRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 3: shoal.v1.FeedRequest.picks:type_name -> shoal.v1.MessagePick
-	74, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
+	75, // 4: shoal.v1.MessagePick.pick:type_name -> shoal.v1.Pick
 	8,  // 5: shoal.v1.FeedReply.sessions:type_name -> shoal.v1.FeedEntries
 	11, // 6: shoal.v1.FeedReply.notices:type_name -> shoal.v1.Notice
 	9,  // 7: shoal.v1.FeedEntries.entries:type_name -> shoal.v1.FeedEntry
-	73, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
+	74, // 8: shoal.v1.FeedEntry.message:type_name -> shoal.v1.Message
 	10, // 9: shoal.v1.FeedEntry.backlog:type_name -> shoal.v1.Backlog
-	73, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
-	73, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
+	74, // 10: shoal.v1.ForwardRequest.messages:type_name -> shoal.v1.Message
+	74, // 11: shoal.v1.ForwardRequest.volatiles:type_name -> shoal.v1.Message
 	5,  // 12: shoal.v1.ForwardRequest.picks:type_name -> shoal.v1.MessagePick
 	5,  // 13: shoal.v1.ForwardRequest.volatile_picks:type_name -> shoal.v1.MessagePick
 	13, // 14: shoal.v1.ForwardRequest.slowdowns:type_name -> shoal.v1.Slowdown
-	15, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
-	14, // 16: shoal.v1.Slowdown.stops:type_name -> shoal.v1.Stop
-	75, // 17: shoal.v1.Stop.rules:type_name -> shoal.v1.ReceiveRule
-	75, // 18: shoal.v1.Starved.rules:type_name -> shoal.v1.ReceiveRule
-	76, // 19: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	73, // 20: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	77, // 21: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
-	0,  // 22: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	78, // 23: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	79, // 24: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	65, // 25: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
-	37, // 26: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	36, // 27: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	35, // 28: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
-	66, // 29: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
-	37, // 30: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	80, // 31: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	81, // 32: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	82, // 33: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	83, // 34: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	84, // 35: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
-	82, // 36: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
-	85, // 37: shoal.v1.SessionInfo.history_replay:type_name -> shoal.v1.HistoryReplay
-	49, // 38: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	40, // 39: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	83, // 40: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	45, // 41: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	49, // 42: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	52, // 43: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	86, // 44: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	54, // 45: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	86, // 46: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	57, // 47: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	57, // 48: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	69, // 49: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	87, // 50: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	87, // 51: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 52: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	88, // 53: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	67, // 54: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	68, // 55: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	68, // 56: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	88, // 57: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	73, // 58: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	70, // 59: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	71, // 60: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	61, // [61:61] is the sub-list for method output_type
-	61, // [61:61] is the sub-list for method input_type
-	61, // [61:61] is the sub-list for extension type_name
-	61, // [61:61] is the sub-list for extension extendee
-	0,  // [0:61] is the sub-list for field type_name
+	16, // 15: shoal.v1.Slowdown.subscribers:type_name -> shoal.v1.Starved
+	15, // 16: shoal.v1.Slowdown.stops:type_name -> shoal.v1.Stop
+	14, // 17: shoal.v1.Slowdown.progress:type_name -> shoal.v1.ReaderProgress
+	76, // 18: shoal.v1.Stop.rules:type_name -> shoal.v1.ReceiveRule
+	76, // 19: shoal.v1.Starved.rules:type_name -> shoal.v1.ReceiveRule
+	77, // 20: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	74, // 21: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	78, // 22: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	0,  // 23: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
+	79, // 24: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	80, // 25: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	66, // 26: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
+	38, // 27: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	37, // 28: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	36, // 29: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	67, // 30: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
+	81, // 31: shoal.v1.SessionsReply.owners:type_name -> shoal.v1.OwnerEntries
+	38, // 32: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	82, // 33: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	83, // 34: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	84, // 35: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	85, // 36: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	86, // 37: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
+	84, // 38: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
+	87, // 39: shoal.v1.SessionInfo.history_replay:type_name -> shoal.v1.HistoryReplay
+	50, // 40: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	41, // 41: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	85, // 42: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	46, // 43: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	50, // 44: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	53, // 45: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	88, // 46: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	55, // 47: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	88, // 48: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	58, // 49: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	58, // 50: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	70, // 51: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	89, // 52: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	89, // 53: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 54: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	90, // 55: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	68, // 56: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	69, // 57: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	69, // 58: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	90, // 59: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	74, // 60: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	71, // 61: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	72, // 62: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }
@@ -7184,18 +7274,18 @@ func file_peer_proto_init() {
 	file_message_proto_init()
 	file_stream_proto_init()
 	file_users_proto_init()
-	file_peer_proto_msgTypes[31].OneofWrappers = []any{}
 	file_peer_proto_msgTypes[32].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[35].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[43].OneofWrappers = []any{}
-	file_peer_proto_msgTypes[67].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[33].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[36].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[44].OneofWrappers = []any{}
+	file_peer_proto_msgTypes[68].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_peer_proto_rawDesc), len(file_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   70,
+			NumMessages:   71,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -70,6 +70,8 @@ type ShardMeta struct {
 	// longest queues have yet to lose for newer ones.
 	Budget uint64 `protobuf:"varint,21,opt,name=budget,proto3" json:"budget,omitempty"`
 	Debt   uint64 `protobuf:"varint,22,opt,name=debt,proto3" json:"debt,omitempty"`
+	// owner_budgets, of format 20, are owners of the last Budget.
+	OwnerBudgets []*OwnerEntries `protobuf:"bytes,100,rep,name=owner_budgets,json=ownerBudgets,proto3" json:"owner_budgets,omitempty"`
 	// losses, of format 14, are those of the hour before the latest one, the oldest first.
 	Losses []*LossRow `protobuf:"bytes,23,rep,name=losses,proto3" json:"losses,omitempty"`
 	// last_spool, of format 14, is the highest ID of a spool so far.
@@ -291,6 +293,13 @@ func (x *ShardMeta) GetDebt() uint64 {
 		return x.Debt
 	}
 	return 0
+}
+
+func (x *ShardMeta) GetOwnerBudgets() []*OwnerEntries {
+	if x != nil {
+		return x.OwnerBudgets
+	}
+	return nil
 }
 
 func (x *ShardMeta) GetLosses() []*LossRow {
@@ -2811,7 +2820,7 @@ var File_shard_rows_proto protoreflect.FileDescriptor
 const file_shard_rows_proto_rawDesc = "" +
 	"\n" +
 	"\x10shard_rows.proto\x12\bshoal.v1\x1a\rhistory.proto\x1a\rmessage.proto\x1a\n" +
-	"room.proto\x1a\fstream.proto\"\xbb\n" +
+	"room.proto\x1a\fstream.proto\"\xf8\n" +
 	"\n" +
 	"\tShardMeta\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x14\n" +
@@ -2838,7 +2847,8 @@ const file_shard_rows_proto_rawDesc = "" +
 	"\aarrived\x18\x13 \x01(\x04R\aarrived\x12\x14\n" +
 	"\x05moves\x18\x14 \x01(\x04R\x05moves\x12\x16\n" +
 	"\x06budget\x18\x15 \x01(\x04R\x06budget\x12\x12\n" +
-	"\x04debt\x18\x16 \x01(\x04R\x04debt\x12)\n" +
+	"\x04debt\x18\x16 \x01(\x04R\x04debt\x12;\n" +
+	"\rowner_budgets\x18d \x03(\v2\x16.shoal.v1.OwnerEntriesR\fownerBudgets\x12)\n" +
 	"\x06losses\x18\x17 \x03(\v2\x11.shoal.v1.LossRowR\x06losses\x12\x1d\n" +
 	"\n" +
 	"last_spool\x18\x18 \x01(\x04R\tlastSpool\x12\x1f\n" +
@@ -3117,26 +3127,27 @@ var file_shard_rows_proto_goTypes = []any{
 	(*ClockReading)(nil),    // 25: shoal.v1.ClockReading
 	(*ShardLimits)(nil),     // 26: shoal.v1.ShardLimits
 	(*ClientStatus)(nil),    // 27: shoal.v1.ClientStatus
-	(*Room)(nil),            // 28: shoal.v1.Room
-	(*HistoryState)(nil),    // 29: shoal.v1.HistoryState
-	(*AbandonedReader)(nil), // 30: shoal.v1.AbandonedReader
-	(*HistoryPin)(nil),      // 31: shoal.v1.HistoryPin
-	(*TenantQuota)(nil),     // 32: shoal.v1.TenantQuota
-	(*Target)(nil),          // 33: shoal.v1.Target
-	(*Message)(nil),         // 34: shoal.v1.Message
-	(*RouteChange)(nil),     // 35: shoal.v1.RouteChange
-	(*Pick)(nil),            // 36: shoal.v1.Pick
-	(*Login)(nil),           // 37: shoal.v1.Login
-	(*Owner)(nil),           // 38: shoal.v1.Owner
-	(*Will)(nil),            // 39: shoal.v1.Will
-	(*Subscription)(nil),    // 40: shoal.v1.Subscription
-	(*QueueLimits)(nil),     // 41: shoal.v1.QueueLimits
-	(*ConnectorState)(nil),  // 42: shoal.v1.ConnectorState
-	(*ReceiveRule)(nil),     // 43: shoal.v1.ReceiveRule
-	(*RulesStamp)(nil),      // 44: shoal.v1.RulesStamp
-	(*HistoryReplay)(nil),   // 45: shoal.v1.HistoryReplay
-	(*WaitingCopy)(nil),     // 46: shoal.v1.WaitingCopy
-	(*Open)(nil),            // 47: shoal.v1.Open
+	(*OwnerEntries)(nil),    // 28: shoal.v1.OwnerEntries
+	(*Room)(nil),            // 29: shoal.v1.Room
+	(*HistoryState)(nil),    // 30: shoal.v1.HistoryState
+	(*AbandonedReader)(nil), // 31: shoal.v1.AbandonedReader
+	(*HistoryPin)(nil),      // 32: shoal.v1.HistoryPin
+	(*TenantQuota)(nil),     // 33: shoal.v1.TenantQuota
+	(*Target)(nil),          // 34: shoal.v1.Target
+	(*Message)(nil),         // 35: shoal.v1.Message
+	(*RouteChange)(nil),     // 36: shoal.v1.RouteChange
+	(*Pick)(nil),            // 37: shoal.v1.Pick
+	(*Login)(nil),           // 38: shoal.v1.Login
+	(*Owner)(nil),           // 39: shoal.v1.Owner
+	(*Will)(nil),            // 40: shoal.v1.Will
+	(*Subscription)(nil),    // 41: shoal.v1.Subscription
+	(*QueueLimits)(nil),     // 42: shoal.v1.QueueLimits
+	(*ConnectorState)(nil),  // 43: shoal.v1.ConnectorState
+	(*ReceiveRule)(nil),     // 44: shoal.v1.ReceiveRule
+	(*RulesStamp)(nil),      // 45: shoal.v1.RulesStamp
+	(*HistoryReplay)(nil),   // 46: shoal.v1.HistoryReplay
+	(*WaitingCopy)(nil),     // 47: shoal.v1.WaitingCopy
+	(*Open)(nil),            // 48: shoal.v1.Open
 }
 var file_shard_rows_proto_depIdxs = []int32{
 	2,  // 0: shoal.v1.ShardMeta.outboxes:type_name -> shoal.v1.OutboxMeta
@@ -3144,50 +3155,51 @@ var file_shard_rows_proto_depIdxs = []int32{
 	25, // 2: shoal.v1.ShardMeta.readings:type_name -> shoal.v1.ClockReading
 	26, // 3: shoal.v1.ShardMeta.limits:type_name -> shoal.v1.ShardLimits
 	27, // 4: shoal.v1.ShardMeta.statuses:type_name -> shoal.v1.ClientStatus
-	1,  // 5: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
-	28, // 6: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
-	29, // 7: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
-	30, // 8: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
-	31, // 9: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
-	32, // 10: shoal.v1.ShardMeta.tenant_quotas:type_name -> shoal.v1.TenantQuota
-	33, // 11: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
-	34, // 12: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
-	35, // 13: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
-	36, // 14: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
-	36, // 15: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
-	37, // 16: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
-	38, // 17: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
-	39, // 18: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
-	40, // 19: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
-	17, // 20: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
-	41, // 21: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
-	15, // 22: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
-	12, // 23: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
-	13, // 24: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
-	42, // 25: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
-	19, // 26: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
-	29, // 27: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
-	43, // 28: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
-	44, // 29: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
-	41, // 30: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
-	11, // 31: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
-	45, // 32: shoal.v1.SessionRow.history_replay:type_name -> shoal.v1.HistoryReplay
-	46, // 33: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
-	47, // 34: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
-	18, // 35: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
-	40, // 36: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
-	16, // 37: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
-	18, // 38: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
-	18, // 39: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
-	33, // 40: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
-	20, // 41: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
-	21, // 42: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
-	22, // 43: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
-	44, // [44:44] is the sub-list for method output_type
-	44, // [44:44] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	28, // 5: shoal.v1.ShardMeta.owner_budgets:type_name -> shoal.v1.OwnerEntries
+	1,  // 6: shoal.v1.ShardMeta.losses:type_name -> shoal.v1.LossRow
+	29, // 7: shoal.v1.ShardMeta.room:type_name -> shoal.v1.Room
+	30, // 8: shoal.v1.ShardMeta.removed_histories:type_name -> shoal.v1.HistoryState
+	31, // 9: shoal.v1.ShardMeta.abandoned:type_name -> shoal.v1.AbandonedReader
+	32, // 10: shoal.v1.ShardMeta.history_pins:type_name -> shoal.v1.HistoryPin
+	33, // 11: shoal.v1.ShardMeta.tenant_quotas:type_name -> shoal.v1.TenantQuota
+	34, // 12: shoal.v1.OutboxMeta.target:type_name -> shoal.v1.Target
+	35, // 13: shoal.v1.BodyRow.message:type_name -> shoal.v1.Message
+	36, // 14: shoal.v1.OutboxRow.route:type_name -> shoal.v1.RouteChange
+	37, // 15: shoal.v1.OutboxRow.picks:type_name -> shoal.v1.Pick
+	37, // 16: shoal.v1.DueRow.pick:type_name -> shoal.v1.Pick
+	38, // 17: shoal.v1.DueRow.login:type_name -> shoal.v1.Login
+	39, // 18: shoal.v1.SessionRow.former:type_name -> shoal.v1.Owner
+	40, // 19: shoal.v1.SessionRow.will:type_name -> shoal.v1.Will
+	41, // 20: shoal.v1.SessionRow.subscriptions:type_name -> shoal.v1.Subscription
+	17, // 21: shoal.v1.SessionRow.received:type_name -> shoal.v1.ReceivedRow
+	42, // 22: shoal.v1.SessionRow.limits:type_name -> shoal.v1.QueueLimits
+	15, // 23: shoal.v1.SessionRow.replays:type_name -> shoal.v1.ReplayRow
+	12, // 24: shoal.v1.SessionRow.bid:type_name -> shoal.v1.BidRow
+	13, // 25: shoal.v1.SessionRow.wills:type_name -> shoal.v1.WillRow
+	43, // 26: shoal.v1.SessionRow.connector:type_name -> shoal.v1.ConnectorState
+	19, // 27: shoal.v1.SessionRow.tail:type_name -> shoal.v1.TailRow
+	30, // 28: shoal.v1.SessionRow.history:type_name -> shoal.v1.HistoryState
+	44, // 29: shoal.v1.SessionRow.receive_rules:type_name -> shoal.v1.ReceiveRule
+	45, // 30: shoal.v1.SessionRow.rules_stamp:type_name -> shoal.v1.RulesStamp
+	42, // 31: shoal.v1.SessionRow.later_limits:type_name -> shoal.v1.QueueLimits
+	11, // 32: shoal.v1.SessionRow.snapshots:type_name -> shoal.v1.SnapshotRow
+	46, // 33: shoal.v1.SessionRow.history_replay:type_name -> shoal.v1.HistoryReplay
+	47, // 34: shoal.v1.SnapshotRow.waiting:type_name -> shoal.v1.WaitingCopy
+	48, // 35: shoal.v1.BidRow.open:type_name -> shoal.v1.Open
+	18, // 36: shoal.v1.WillRow.pending:type_name -> shoal.v1.PendingRow
+	41, // 37: shoal.v1.ReplayRow.subscription:type_name -> shoal.v1.Subscription
+	16, // 38: shoal.v1.ReplayRow.seen:type_name -> shoal.v1.LiveRow
+	18, // 39: shoal.v1.ReceivedRow.pending:type_name -> shoal.v1.PendingRow
+	18, // 40: shoal.v1.ReceivedRow.retained:type_name -> shoal.v1.PendingRow
+	34, // 41: shoal.v1.PendingRow.target:type_name -> shoal.v1.Target
+	20, // 42: shoal.v1.TailRow.marks:type_name -> shoal.v1.TailMarks
+	21, // 43: shoal.v1.TailMarks.shares:type_name -> shoal.v1.ShareMark
+	22, // 44: shoal.v1.TailMarks.removed:type_name -> shoal.v1.RemovedRecords
+	45, // [45:45] is the sub-list for method output_type
+	45, // [45:45] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_shard_rows_proto_init() }

@@ -49,6 +49,20 @@ func (m *ShardMeta) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.OwnerBudgets) > 0 {
+		for iNdEx := len(m.OwnerBudgets) - 1; iNdEx >= 0; iNdEx-- {
+			size, err := m.OwnerBudgets[iNdEx].MarshalToSizedBufferVT(dAtA[:i])
+			if err != nil {
+				return 0, err
+			}
+			i -= size
+			i = protohelpers.EncodeVarint(dAtA, i, uint64(size))
+			i--
+			dAtA[i] = 0x6
+			i--
+			dAtA[i] = 0xa2
+		}
+	}
 	if m.ErasedIndex != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.ErasedIndex))
 		i--
@@ -2582,6 +2596,12 @@ func (m *ShardMeta) SizeVT() (n int) {
 	if m.ErasedIndex != 0 {
 		n += 2 + protohelpers.SizeOfVarint(uint64(m.ErasedIndex))
 	}
+	if len(m.OwnerBudgets) > 0 {
+		for _, e := range m.OwnerBudgets {
+			l = e.SizeVT()
+			n += 2 + l + protohelpers.SizeOfVarint(uint64(l))
+		}
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -4391,6 +4411,40 @@ func (m *ShardMeta) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 					break
 				}
 			}
+		case 100:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field OwnerBudgets", wireType)
+			}
+			var msglen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				msglen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if msglen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + msglen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.OwnerBudgets = append(m.OwnerBudgets, &OwnerEntries{})
+			if err := m.OwnerBudgets[len(m.OwnerBudgets)-1].UnmarshalVT(dAtA[iNdEx:postIndex]); err != nil {
+				return err
+			}
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

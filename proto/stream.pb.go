@@ -4958,7 +4958,9 @@ type Budget struct {
 	Queued uint64 `protobuf:"varint,1,opt,name=queued,proto3" json:"queued,omitempty"`
 	// reclaim is by how many entries other shards have grown. The longest queues lose as
 	// many, as far as the shard has more than queued allows.
-	Reclaim       uint64 `protobuf:"varint,2,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
+	Reclaim uint64 `protobuf:"varint,2,opt,name=reclaim,proto3" json:"reclaim,omitempty"`
+	// owners, of format 20, says how many entries the queues of the largest owners may have here, unless they evict.
+	Owners        []*OwnerEntries `protobuf:"bytes,3,rep,name=owners,proto3" json:"owners,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5007,6 +5009,66 @@ func (x *Budget) GetReclaim() uint64 {
 	return 0
 }
 
+func (x *Budget) GetOwners() []*OwnerEntries {
+	if x != nil {
+		return x.Owners
+	}
+	return nil
+}
+
+// OwnerEntries is an amount for all queues of one user or tenant in a shard.
+type OwnerEntries struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Owner         uint64                 `protobuf:"fixed64,1,opt,name=owner,proto3" json:"owner,omitempty"`
+	Entries       uint64                 `protobuf:"varint,2,opt,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OwnerEntries) Reset() {
+	*x = OwnerEntries{}
+	mi := &file_stream_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OwnerEntries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OwnerEntries) ProtoMessage() {}
+
+func (x *OwnerEntries) ProtoReflect() protoreflect.Message {
+	mi := &file_stream_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OwnerEntries.ProtoReflect.Descriptor instead.
+func (*OwnerEntries) Descriptor() ([]byte, []int) {
+	return file_stream_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *OwnerEntries) GetOwner() uint64 {
+	if x != nil {
+		return x.Owner
+	}
+	return 0
+}
+
+func (x *OwnerEntries) GetEntries() uint64 {
+	if x != nil {
+		return x.Entries
+	}
+	return 0
+}
+
 // Status says that a client has connected, or that this connection has ended.
 type ClientStatus struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -5027,7 +5089,7 @@ type ClientStatus struct {
 
 func (x *ClientStatus) Reset() {
 	*x = ClientStatus{}
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5039,7 +5101,7 @@ func (x *ClientStatus) String() string {
 func (*ClientStatus) ProtoMessage() {}
 
 func (x *ClientStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[46]
+	mi := &file_stream_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5052,7 +5114,7 @@ func (x *ClientStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClientStatus.ProtoReflect.Descriptor instead.
 func (*ClientStatus) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{46}
+	return file_stream_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ClientStatus) GetClient() string {
@@ -5125,7 +5187,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5137,7 +5199,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[47]
+	mi := &file_stream_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5150,7 +5212,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{47}
+	return file_stream_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Announce) GetFirst() uint64 {
@@ -5186,7 +5248,7 @@ type AnnounceRun struct {
 
 func (x *AnnounceRun) Reset() {
 	*x = AnnounceRun{}
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5198,7 +5260,7 @@ func (x *AnnounceRun) String() string {
 func (*AnnounceRun) ProtoMessage() {}
 
 func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[48]
+	mi := &file_stream_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5211,7 +5273,7 @@ func (x *AnnounceRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnounceRun.ProtoReflect.Descriptor instead.
 func (*AnnounceRun) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{48}
+	return file_stream_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *AnnounceRun) GetCount() uint32 {
@@ -5272,7 +5334,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5284,7 +5346,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[49]
+	mi := &file_stream_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5297,7 +5359,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{49}
+	return file_stream_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Load) GetBackup() string {
@@ -5410,7 +5472,7 @@ type LoadFile struct {
 
 func (x *LoadFile) Reset() {
 	*x = LoadFile{}
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5422,7 +5484,7 @@ func (x *LoadFile) String() string {
 func (*LoadFile) ProtoMessage() {}
 
 func (x *LoadFile) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[50]
+	mi := &file_stream_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5435,7 +5497,7 @@ func (x *LoadFile) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadFile.ProtoReflect.Descriptor instead.
 func (*LoadFile) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{50}
+	return file_stream_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *LoadFile) GetClient() string {
@@ -5506,7 +5568,7 @@ type FileSummary struct {
 
 func (x *FileSummary) Reset() {
 	*x = FileSummary{}
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5518,7 +5580,7 @@ func (x *FileSummary) String() string {
 func (*FileSummary) ProtoMessage() {}
 
 func (x *FileSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[51]
+	mi := &file_stream_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5531,7 +5593,7 @@ func (x *FileSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSummary.ProtoReflect.Descriptor instead.
 func (*FileSummary) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{51}
+	return file_stream_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *FileSummary) GetRecords() uint64 {
@@ -5609,7 +5671,7 @@ type FileMark struct {
 
 func (x *FileMark) Reset() {
 	*x = FileMark{}
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5621,7 +5683,7 @@ func (x *FileMark) String() string {
 func (*FileMark) ProtoMessage() {}
 
 func (x *FileMark) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[52]
+	mi := &file_stream_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5634,7 +5696,7 @@ func (x *FileMark) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileMark.ProtoReflect.Descriptor instead.
 func (*FileMark) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{52}
+	return file_stream_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FileMark) GetIsQos0() bool {
@@ -5669,7 +5731,7 @@ type LoadMessage struct {
 
 func (x *LoadMessage) Reset() {
 	*x = LoadMessage{}
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5681,7 +5743,7 @@ func (x *LoadMessage) String() string {
 func (*LoadMessage) ProtoMessage() {}
 
 func (x *LoadMessage) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[53]
+	mi := &file_stream_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5694,7 +5756,7 @@ func (x *LoadMessage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadMessage.ProtoReflect.Descriptor instead.
 func (*LoadMessage) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{53}
+	return file_stream_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *LoadMessage) GetNumber() uint64 {
@@ -5723,7 +5785,7 @@ type LoadQueue struct {
 
 func (x *LoadQueue) Reset() {
 	*x = LoadQueue{}
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5735,7 +5797,7 @@ func (x *LoadQueue) String() string {
 func (*LoadQueue) ProtoMessage() {}
 
 func (x *LoadQueue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[54]
+	mi := &file_stream_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5748,7 +5810,7 @@ func (x *LoadQueue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadQueue.ProtoReflect.Descriptor instead.
 func (*LoadQueue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{54}
+	return file_stream_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *LoadQueue) GetClient() string {
@@ -5801,7 +5863,7 @@ type LoadSession struct {
 
 func (x *LoadSession) Reset() {
 	*x = LoadSession{}
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5813,7 +5875,7 @@ func (x *LoadSession) String() string {
 func (*LoadSession) ProtoMessage() {}
 
 func (x *LoadSession) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[55]
+	mi := &file_stream_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5826,7 +5888,7 @@ func (x *LoadSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSession.ProtoReflect.Descriptor instead.
 func (*LoadSession) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{55}
+	return file_stream_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *LoadSession) GetClient() string {
@@ -5942,7 +6004,7 @@ type LoadReceived struct {
 
 func (x *LoadReceived) Reset() {
 	*x = LoadReceived{}
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5954,7 +6016,7 @@ func (x *LoadReceived) String() string {
 func (*LoadReceived) ProtoMessage() {}
 
 func (x *LoadReceived) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[56]
+	mi := &file_stream_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5967,7 +6029,7 @@ func (x *LoadReceived) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadReceived.ProtoReflect.Descriptor instead.
 func (*LoadReceived) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{56}
+	return file_stream_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *LoadReceived) GetId() uint32 {
@@ -6009,7 +6071,7 @@ type LoadSent struct {
 
 func (x *LoadSent) Reset() {
 	*x = LoadSent{}
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6021,7 +6083,7 @@ func (x *LoadSent) String() string {
 func (*LoadSent) ProtoMessage() {}
 
 func (x *LoadSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[57]
+	mi := &file_stream_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6034,7 +6096,7 @@ func (x *LoadSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadSent.ProtoReflect.Descriptor instead.
 func (*LoadSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{57}
+	return file_stream_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LoadSent) GetGroup() uint32 {
@@ -6063,7 +6125,7 @@ type LoadRetained struct {
 
 func (x *LoadRetained) Reset() {
 	*x = LoadRetained{}
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6075,7 +6137,7 @@ func (x *LoadRetained) String() string {
 func (*LoadRetained) ProtoMessage() {}
 
 func (x *LoadRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[58]
+	mi := &file_stream_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6088,7 +6150,7 @@ func (x *LoadRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRetained.ProtoReflect.Descriptor instead.
 func (*LoadRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{58}
+	return file_stream_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *LoadRetained) GetMessage() *Message {
@@ -6124,7 +6186,7 @@ type LoadWake struct {
 
 func (x *LoadWake) Reset() {
 	*x = LoadWake{}
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6136,7 +6198,7 @@ func (x *LoadWake) String() string {
 func (*LoadWake) ProtoMessage() {}
 
 func (x *LoadWake) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[59]
+	mi := &file_stream_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6149,7 +6211,7 @@ func (x *LoadWake) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadWake.ProtoReflect.Descriptor instead.
 func (*LoadWake) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{59}
+	return file_stream_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *LoadWake) GetClient() string {
@@ -6182,7 +6244,7 @@ type LoadDue struct {
 
 func (x *LoadDue) Reset() {
 	*x = LoadDue{}
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6194,7 +6256,7 @@ func (x *LoadDue) String() string {
 func (*LoadDue) ProtoMessage() {}
 
 func (x *LoadDue) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[60]
+	mi := &file_stream_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6207,7 +6269,7 @@ func (x *LoadDue) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadDue.ProtoReflect.Descriptor instead.
 func (*LoadDue) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{60}
+	return file_stream_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LoadDue) GetNumber() uint64 {
@@ -6266,7 +6328,7 @@ type Arrival struct {
 
 func (x *Arrival) Reset() {
 	*x = Arrival{}
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6278,7 +6340,7 @@ func (x *Arrival) String() string {
 func (*Arrival) ProtoMessage() {}
 
 func (x *Arrival) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[61]
+	mi := &file_stream_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6291,7 +6353,7 @@ func (x *Arrival) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Arrival.ProtoReflect.Descriptor instead.
 func (*Arrival) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{61}
+	return file_stream_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *Arrival) GetTransfer() uint64 {
@@ -6377,7 +6439,7 @@ type ArrivalRetained struct {
 
 func (x *ArrivalRetained) Reset() {
 	*x = ArrivalRetained{}
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6389,7 +6451,7 @@ func (x *ArrivalRetained) String() string {
 func (*ArrivalRetained) ProtoMessage() {}
 
 func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[62]
+	mi := &file_stream_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6402,7 +6464,7 @@ func (x *ArrivalRetained) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalRetained.ProtoReflect.Descriptor instead.
 func (*ArrivalRetained) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{62}
+	return file_stream_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ArrivalRetained) GetMessage() uint64 {
@@ -6440,7 +6502,7 @@ type ArrivalWill struct {
 
 func (x *ArrivalWill) Reset() {
 	*x = ArrivalWill{}
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6452,7 +6514,7 @@ func (x *ArrivalWill) String() string {
 func (*ArrivalWill) ProtoMessage() {}
 
 func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[63]
+	mi := &file_stream_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6465,7 +6527,7 @@ func (x *ArrivalWill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArrivalWill.ProtoReflect.Descriptor instead.
 func (*ArrivalWill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{63}
+	return file_stream_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ArrivalWill) GetClient() string {
@@ -6520,7 +6582,7 @@ type Dispatch struct {
 
 func (x *Dispatch) Reset() {
 	*x = Dispatch{}
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6532,7 +6594,7 @@ func (x *Dispatch) String() string {
 func (*Dispatch) ProtoMessage() {}
 
 func (x *Dispatch) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[64]
+	mi := &file_stream_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6545,7 +6607,7 @@ func (x *Dispatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Dispatch.ProtoReflect.Descriptor instead.
 func (*Dispatch) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{64}
+	return file_stream_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Dispatch) GetDue() uint64 {
@@ -6626,7 +6688,7 @@ type Relieve struct {
 
 func (x *Relieve) Reset() {
 	*x = Relieve{}
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6638,7 +6700,7 @@ func (x *Relieve) String() string {
 func (*Relieve) ProtoMessage() {}
 
 func (x *Relieve) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[65]
+	mi := &file_stream_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6651,7 +6713,7 @@ func (x *Relieve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Relieve.ProtoReflect.Descriptor instead.
 func (*Relieve) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{65}
+	return file_stream_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *Relieve) GetClient() string {
@@ -6708,7 +6770,7 @@ type Behind struct {
 
 func (x *Behind) Reset() {
 	*x = Behind{}
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6720,7 +6782,7 @@ func (x *Behind) String() string {
 func (*Behind) ProtoMessage() {}
 
 func (x *Behind) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[66]
+	mi := &file_stream_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6733,7 +6795,7 @@ func (x *Behind) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Behind.ProtoReflect.Descriptor instead.
 func (*Behind) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{66}
+	return file_stream_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *Behind) GetShare() string {
@@ -6771,7 +6833,7 @@ type Fence struct {
 
 func (x *Fence) Reset() {
 	*x = Fence{}
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6783,7 +6845,7 @@ func (x *Fence) String() string {
 func (*Fence) ProtoMessage() {}
 
 func (x *Fence) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[67]
+	mi := &file_stream_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6796,7 +6858,7 @@ func (x *Fence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fence.ProtoReflect.Descriptor instead.
 func (*Fence) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{67}
+	return file_stream_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Fence) GetNumber() uint64 {
@@ -6852,7 +6914,7 @@ type OutboxSent struct {
 
 func (x *OutboxSent) Reset() {
 	*x = OutboxSent{}
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6864,7 +6926,7 @@ func (x *OutboxSent) String() string {
 func (*OutboxSent) ProtoMessage() {}
 
 func (x *OutboxSent) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[68]
+	mi := &file_stream_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6877,7 +6939,7 @@ func (x *OutboxSent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxSent.ProtoReflect.Descriptor instead.
 func (*OutboxSent) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{68}
+	return file_stream_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *OutboxSent) GetTarget() *Target {
@@ -6911,7 +6973,7 @@ type NodeBoot struct {
 
 func (x *NodeBoot) Reset() {
 	*x = NodeBoot{}
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6923,7 +6985,7 @@ func (x *NodeBoot) String() string {
 func (*NodeBoot) ProtoMessage() {}
 
 func (x *NodeBoot) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[69]
+	mi := &file_stream_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6936,7 +6998,7 @@ func (x *NodeBoot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBoot.ProtoReflect.Descriptor instead.
 func (*NodeBoot) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{69}
+	return file_stream_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *NodeBoot) GetNode() string {
@@ -6983,7 +7045,7 @@ type OutboxAnswered struct {
 
 func (x *OutboxAnswered) Reset() {
 	*x = OutboxAnswered{}
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6995,7 +7057,7 @@ func (x *OutboxAnswered) String() string {
 func (*OutboxAnswered) ProtoMessage() {}
 
 func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[70]
+	mi := &file_stream_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7008,7 +7070,7 @@ func (x *OutboxAnswered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutboxAnswered.ProtoReflect.Descriptor instead.
 func (*OutboxAnswered) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{70}
+	return file_stream_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *OutboxAnswered) GetTarget() *Target {
@@ -7060,7 +7122,7 @@ type BatchAnswer struct {
 
 func (x *BatchAnswer) Reset() {
 	*x = BatchAnswer{}
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7072,7 +7134,7 @@ func (x *BatchAnswer) String() string {
 func (*BatchAnswer) ProtoMessage() {}
 
 func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[71]
+	mi := &file_stream_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7085,7 +7147,7 @@ func (x *BatchAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BatchAnswer.ProtoReflect.Descriptor instead.
 func (*BatchAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{71}
+	return file_stream_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *BatchAnswer) GetRefusal() Refusal {
@@ -7143,7 +7205,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7155,7 +7217,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[72]
+	mi := &file_stream_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7168,7 +7230,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{72}
+	return file_stream_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Answer) GetN() uint64 {
@@ -7234,7 +7296,7 @@ type OpenAnswer struct {
 
 func (x *OpenAnswer) Reset() {
 	*x = OpenAnswer{}
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7246,7 +7308,7 @@ func (x *OpenAnswer) String() string {
 func (*OpenAnswer) ProtoMessage() {}
 
 func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[73]
+	mi := &file_stream_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7259,7 +7321,7 @@ func (x *OpenAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenAnswer.ProtoReflect.Descriptor instead.
 func (*OpenAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{73}
+	return file_stream_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *OpenAnswer) GetPresent() bool {
@@ -7352,7 +7414,7 @@ type Owner struct {
 
 func (x *Owner) Reset() {
 	*x = Owner{}
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7364,7 +7426,7 @@ func (x *Owner) String() string {
 func (*Owner) ProtoMessage() {}
 
 func (x *Owner) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[74]
+	mi := &file_stream_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7377,7 +7439,7 @@ func (x *Owner) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Owner.ProtoReflect.Descriptor instead.
 func (*Owner) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{74}
+	return file_stream_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Owner) GetNode() string {
@@ -7414,7 +7476,7 @@ type SubscribeAnswer struct {
 
 func (x *SubscribeAnswer) Reset() {
 	*x = SubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7426,7 +7488,7 @@ func (x *SubscribeAnswer) String() string {
 func (*SubscribeAnswer) ProtoMessage() {}
 
 func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[75]
+	mi := &file_stream_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7439,7 +7501,7 @@ func (x *SubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*SubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{75}
+	return file_stream_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SubscribeAnswer) GetRoute() uint64 {
@@ -7467,7 +7529,7 @@ type UnsubscribeAnswer struct {
 
 func (x *UnsubscribeAnswer) Reset() {
 	*x = UnsubscribeAnswer{}
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7479,7 +7541,7 @@ func (x *UnsubscribeAnswer) String() string {
 func (*UnsubscribeAnswer) ProtoMessage() {}
 
 func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[76]
+	mi := &file_stream_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7492,7 +7554,7 @@ func (x *UnsubscribeAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnsubscribeAnswer.ProtoReflect.Descriptor instead.
 func (*UnsubscribeAnswer) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{76}
+	return file_stream_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *UnsubscribeAnswer) GetExisted() []bool {
@@ -7517,7 +7579,7 @@ type LoadTail struct {
 
 func (x *LoadTail) Reset() {
 	*x = LoadTail{}
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7529,7 +7591,7 @@ func (x *LoadTail) String() string {
 func (*LoadTail) ProtoMessage() {}
 
 func (x *LoadTail) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[77]
+	mi := &file_stream_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7542,7 +7604,7 @@ func (x *LoadTail) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadTail.ProtoReflect.Descriptor instead.
 func (*LoadTail) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{77}
+	return file_stream_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LoadTail) GetClient() string {
@@ -7593,7 +7655,7 @@ type LoadRecord struct {
 
 func (x *LoadRecord) Reset() {
 	*x = LoadRecord{}
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7605,7 +7667,7 @@ func (x *LoadRecord) String() string {
 func (*LoadRecord) ProtoMessage() {}
 
 func (x *LoadRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[78]
+	mi := &file_stream_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7618,7 +7680,7 @@ func (x *LoadRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LoadRecord.ProtoReflect.Descriptor instead.
 func (*LoadRecord) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{78}
+	return file_stream_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *LoadRecord) GetMessage() *Message {
@@ -7683,7 +7745,7 @@ type DiskBudget struct {
 
 func (x *DiskBudget) Reset() {
 	*x = DiskBudget{}
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7695,7 +7757,7 @@ func (x *DiskBudget) String() string {
 func (*DiskBudget) ProtoMessage() {}
 
 func (x *DiskBudget) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[79]
+	mi := &file_stream_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7708,7 +7770,7 @@ func (x *DiskBudget) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiskBudget.ProtoReflect.Descriptor instead.
 func (*DiskBudget) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{79}
+	return file_stream_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *DiskBudget) GetBytes() uint64 {
@@ -7741,7 +7803,7 @@ type Refill struct {
 
 func (x *Refill) Reset() {
 	*x = Refill{}
-	mi := &file_stream_proto_msgTypes[80]
+	mi := &file_stream_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7815,7 @@ func (x *Refill) String() string {
 func (*Refill) ProtoMessage() {}
 
 func (x *Refill) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[80]
+	mi := &file_stream_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7828,7 @@ func (x *Refill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refill.ProtoReflect.Descriptor instead.
 func (*Refill) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{80}
+	return file_stream_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Refill) GetSpool() uint64 {
@@ -7808,7 +7870,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_stream_proto_msgTypes[81]
+	mi := &file_stream_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7820,7 +7882,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[81]
+	mi := &file_stream_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7833,7 +7895,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{81}
+	return file_stream_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Cut) GetClient() string {
@@ -7866,7 +7928,7 @@ type GiveUp struct {
 
 func (x *GiveUp) Reset() {
 	*x = GiveUp{}
-	mi := &file_stream_proto_msgTypes[82]
+	mi := &file_stream_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7878,7 +7940,7 @@ func (x *GiveUp) String() string {
 func (*GiveUp) ProtoMessage() {}
 
 func (x *GiveUp) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[82]
+	mi := &file_stream_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7891,7 +7953,7 @@ func (x *GiveUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveUp.ProtoReflect.Descriptor instead.
 func (*GiveUp) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{82}
+	return file_stream_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *GiveUp) GetClient() string {
@@ -7934,7 +7996,7 @@ type Skip struct {
 
 func (x *Skip) Reset() {
 	*x = Skip{}
-	mi := &file_stream_proto_msgTypes[83]
+	mi := &file_stream_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7946,7 +8008,7 @@ func (x *Skip) String() string {
 func (*Skip) ProtoMessage() {}
 
 func (x *Skip) ProtoReflect() protoreflect.Message {
-	mi := &file_stream_proto_msgTypes[83]
+	mi := &file_stream_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7959,7 +8021,7 @@ func (x *Skip) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Skip.ProtoReflect.Descriptor instead.
 func (*Skip) Descriptor() ([]byte, []int) {
-	return file_stream_proto_rawDescGZIP(), []int{83}
+	return file_stream_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Skip) GetSpool() uint64 {
@@ -8441,10 +8503,14 @@ const file_stream_proto_rawDesc = "" +
 	"\x13queued_counts_tails\x18\x13 \x01(\bR\x11queuedCountsTails\x12\x1f\n" +
 	"\vauto_policy\x18\x14 \x01(\bR\n" +
 	"autoPolicy\x12.\n" +
-	"\x13auto_retained_bytes\x18\x15 \x01(\x04R\x11autoRetainedBytes\":\n" +
+	"\x13auto_retained_bytes\x18\x15 \x01(\x04R\x11autoRetainedBytes\"j\n" +
 	"\x06Budget\x12\x16\n" +
 	"\x06queued\x18\x01 \x01(\x04R\x06queued\x12\x18\n" +
-	"\areclaim\x18\x02 \x01(\x04R\areclaim\"\xc7\x01\n" +
+	"\areclaim\x18\x02 \x01(\x04R\areclaim\x12.\n" +
+	"\x06owners\x18\x03 \x03(\v2\x16.shoal.v1.OwnerEntriesR\x06owners\">\n" +
+	"\fOwnerEntries\x12\x14\n" +
+	"\x05owner\x18\x01 \x01(\x06R\x05owner\x12\x18\n" +
+	"\aentries\x18\x02 \x01(\x04R\aentries\"\xc7\x01\n" +
 	"\fClientStatus\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x12\n" +
 	"\x04conn\x18\x02 \x01(\x04R\x04conn\x12\x12\n" +
@@ -8719,7 +8785,7 @@ func file_stream_proto_rawDescGZIP() []byte {
 }
 
 var file_stream_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 84)
+var file_stream_proto_msgTypes = make([]protoimpl.MessageInfo, 85)
 var file_stream_proto_goTypes = []any{
 	(QueuePolicy)(0),             // 0: shoal.v1.QueuePolicy
 	(Refusal)(0),                 // 1: shoal.v1.Refusal
@@ -8771,120 +8837,121 @@ var file_stream_proto_goTypes = []any{
 	(*Live)(nil),                 // 47: shoal.v1.Live
 	(*ShardLimits)(nil),          // 48: shoal.v1.ShardLimits
 	(*Budget)(nil),               // 49: shoal.v1.Budget
-	(*ClientStatus)(nil),         // 50: shoal.v1.ClientStatus
-	(*Announce)(nil),             // 51: shoal.v1.Announce
-	(*AnnounceRun)(nil),          // 52: shoal.v1.AnnounceRun
-	(*Load)(nil),                 // 53: shoal.v1.Load
-	(*LoadFile)(nil),             // 54: shoal.v1.LoadFile
-	(*FileSummary)(nil),          // 55: shoal.v1.FileSummary
-	(*FileMark)(nil),             // 56: shoal.v1.FileMark
-	(*LoadMessage)(nil),          // 57: shoal.v1.LoadMessage
-	(*LoadQueue)(nil),            // 58: shoal.v1.LoadQueue
-	(*LoadSession)(nil),          // 59: shoal.v1.LoadSession
-	(*LoadReceived)(nil),         // 60: shoal.v1.LoadReceived
-	(*LoadSent)(nil),             // 61: shoal.v1.LoadSent
-	(*LoadRetained)(nil),         // 62: shoal.v1.LoadRetained
-	(*LoadWake)(nil),             // 63: shoal.v1.LoadWake
-	(*LoadDue)(nil),              // 64: shoal.v1.LoadDue
-	(*Arrival)(nil),              // 65: shoal.v1.Arrival
-	(*ArrivalRetained)(nil),      // 66: shoal.v1.ArrivalRetained
-	(*ArrivalWill)(nil),          // 67: shoal.v1.ArrivalWill
-	(*Dispatch)(nil),             // 68: shoal.v1.Dispatch
-	(*Relieve)(nil),              // 69: shoal.v1.Relieve
-	(*Behind)(nil),               // 70: shoal.v1.Behind
-	(*Fence)(nil),                // 71: shoal.v1.Fence
-	(*OutboxSent)(nil),           // 72: shoal.v1.OutboxSent
-	(*NodeBoot)(nil),             // 73: shoal.v1.NodeBoot
-	(*OutboxAnswered)(nil),       // 74: shoal.v1.OutboxAnswered
-	(*BatchAnswer)(nil),          // 75: shoal.v1.BatchAnswer
-	(*Answer)(nil),               // 76: shoal.v1.Answer
-	(*OpenAnswer)(nil),           // 77: shoal.v1.OpenAnswer
-	(*Owner)(nil),                // 78: shoal.v1.Owner
-	(*SubscribeAnswer)(nil),      // 79: shoal.v1.SubscribeAnswer
-	(*UnsubscribeAnswer)(nil),    // 80: shoal.v1.UnsubscribeAnswer
-	(*LoadTail)(nil),             // 81: shoal.v1.LoadTail
-	(*LoadRecord)(nil),           // 82: shoal.v1.LoadRecord
-	(*DiskBudget)(nil),           // 83: shoal.v1.DiskBudget
-	(*Refill)(nil),               // 84: shoal.v1.Refill
-	(*Cut)(nil),                  // 85: shoal.v1.Cut
-	(*GiveUp)(nil),               // 86: shoal.v1.GiveUp
-	(*Skip)(nil),                 // 87: shoal.v1.Skip
-	(*HistoryBudget)(nil),        // 88: shoal.v1.HistoryBudget
-	(*HistoryPage)(nil),          // 89: shoal.v1.HistoryPage
-	(*Room)(nil),                 // 90: shoal.v1.Room
-	(*RulesStamp)(nil),           // 91: shoal.v1.RulesStamp
-	(*HistoryPins)(nil),          // 92: shoal.v1.HistoryPins
-	(*Erase)(nil),                // 93: shoal.v1.Erase
-	(*Birth)(nil),                // 94: shoal.v1.Birth
-	(*NodeUp)(nil),               // 95: shoal.v1.NodeUp
-	(*NodeDown)(nil),             // 96: shoal.v1.NodeDown
-	(*Place)(nil),                // 97: shoal.v1.Place
-	(*SetNode)(nil),              // 98: shoal.v1.SetNode
-	(*RemoveNode)(nil),           // 99: shoal.v1.RemoveNode
-	(*SetBan)(nil),               // 100: shoal.v1.SetBan
-	(*AddShards)(nil),            // 101: shoal.v1.AddShards
-	(*Transfer)(nil),             // 102: shoal.v1.Transfer
-	(*SetReplicas)(nil),          // 103: shoal.v1.SetReplicas
-	(*ChangeUsers)(nil),          // 104: shoal.v1.ChangeUsers
-	(*RaiseVersion)(nil),         // 105: shoal.v1.RaiseVersion
-	(*Recover)(nil),              // 106: shoal.v1.Recover
-	(*HistoryCommand)(nil),       // 107: shoal.v1.HistoryCommand
-	(*HistoryReplayCommand)(nil), // 108: shoal.v1.HistoryReplayCommand
-	(*Message)(nil),              // 109: shoal.v1.Message
-	(*Will)(nil),                 // 110: shoal.v1.Will
-	(*Receiver)(nil),             // 111: shoal.v1.Receiver
-	(*ReceiveRule)(nil),          // 112: shoal.v1.ReceiveRule
-	(*Subscription)(nil),         // 113: shoal.v1.Subscription
-	(*ConnectorOverlap)(nil),     // 114: shoal.v1.ConnectorOverlap
-	(*HistoryCursor)(nil),        // 115: shoal.v1.HistoryCursor
-	(*HistoryMark)(nil),          // 116: shoal.v1.HistoryMark
-	(*LoadHistory)(nil),          // 117: shoal.v1.LoadHistory
-	(*HistoryReplay)(nil),        // 118: shoal.v1.HistoryReplay
-	(*Login)(nil),                // 119: shoal.v1.Login
+	(*OwnerEntries)(nil),         // 50: shoal.v1.OwnerEntries
+	(*ClientStatus)(nil),         // 51: shoal.v1.ClientStatus
+	(*Announce)(nil),             // 52: shoal.v1.Announce
+	(*AnnounceRun)(nil),          // 53: shoal.v1.AnnounceRun
+	(*Load)(nil),                 // 54: shoal.v1.Load
+	(*LoadFile)(nil),             // 55: shoal.v1.LoadFile
+	(*FileSummary)(nil),          // 56: shoal.v1.FileSummary
+	(*FileMark)(nil),             // 57: shoal.v1.FileMark
+	(*LoadMessage)(nil),          // 58: shoal.v1.LoadMessage
+	(*LoadQueue)(nil),            // 59: shoal.v1.LoadQueue
+	(*LoadSession)(nil),          // 60: shoal.v1.LoadSession
+	(*LoadReceived)(nil),         // 61: shoal.v1.LoadReceived
+	(*LoadSent)(nil),             // 62: shoal.v1.LoadSent
+	(*LoadRetained)(nil),         // 63: shoal.v1.LoadRetained
+	(*LoadWake)(nil),             // 64: shoal.v1.LoadWake
+	(*LoadDue)(nil),              // 65: shoal.v1.LoadDue
+	(*Arrival)(nil),              // 66: shoal.v1.Arrival
+	(*ArrivalRetained)(nil),      // 67: shoal.v1.ArrivalRetained
+	(*ArrivalWill)(nil),          // 68: shoal.v1.ArrivalWill
+	(*Dispatch)(nil),             // 69: shoal.v1.Dispatch
+	(*Relieve)(nil),              // 70: shoal.v1.Relieve
+	(*Behind)(nil),               // 71: shoal.v1.Behind
+	(*Fence)(nil),                // 72: shoal.v1.Fence
+	(*OutboxSent)(nil),           // 73: shoal.v1.OutboxSent
+	(*NodeBoot)(nil),             // 74: shoal.v1.NodeBoot
+	(*OutboxAnswered)(nil),       // 75: shoal.v1.OutboxAnswered
+	(*BatchAnswer)(nil),          // 76: shoal.v1.BatchAnswer
+	(*Answer)(nil),               // 77: shoal.v1.Answer
+	(*OpenAnswer)(nil),           // 78: shoal.v1.OpenAnswer
+	(*Owner)(nil),                // 79: shoal.v1.Owner
+	(*SubscribeAnswer)(nil),      // 80: shoal.v1.SubscribeAnswer
+	(*UnsubscribeAnswer)(nil),    // 81: shoal.v1.UnsubscribeAnswer
+	(*LoadTail)(nil),             // 82: shoal.v1.LoadTail
+	(*LoadRecord)(nil),           // 83: shoal.v1.LoadRecord
+	(*DiskBudget)(nil),           // 84: shoal.v1.DiskBudget
+	(*Refill)(nil),               // 85: shoal.v1.Refill
+	(*Cut)(nil),                  // 86: shoal.v1.Cut
+	(*GiveUp)(nil),               // 87: shoal.v1.GiveUp
+	(*Skip)(nil),                 // 88: shoal.v1.Skip
+	(*HistoryBudget)(nil),        // 89: shoal.v1.HistoryBudget
+	(*HistoryPage)(nil),          // 90: shoal.v1.HistoryPage
+	(*Room)(nil),                 // 91: shoal.v1.Room
+	(*RulesStamp)(nil),           // 92: shoal.v1.RulesStamp
+	(*HistoryPins)(nil),          // 93: shoal.v1.HistoryPins
+	(*Erase)(nil),                // 94: shoal.v1.Erase
+	(*Birth)(nil),                // 95: shoal.v1.Birth
+	(*NodeUp)(nil),               // 96: shoal.v1.NodeUp
+	(*NodeDown)(nil),             // 97: shoal.v1.NodeDown
+	(*Place)(nil),                // 98: shoal.v1.Place
+	(*SetNode)(nil),              // 99: shoal.v1.SetNode
+	(*RemoveNode)(nil),           // 100: shoal.v1.RemoveNode
+	(*SetBan)(nil),               // 101: shoal.v1.SetBan
+	(*AddShards)(nil),            // 102: shoal.v1.AddShards
+	(*Transfer)(nil),             // 103: shoal.v1.Transfer
+	(*SetReplicas)(nil),          // 104: shoal.v1.SetReplicas
+	(*ChangeUsers)(nil),          // 105: shoal.v1.ChangeUsers
+	(*RaiseVersion)(nil),         // 106: shoal.v1.RaiseVersion
+	(*Recover)(nil),              // 107: shoal.v1.Recover
+	(*HistoryCommand)(nil),       // 108: shoal.v1.HistoryCommand
+	(*HistoryReplayCommand)(nil), // 109: shoal.v1.HistoryReplayCommand
+	(*Message)(nil),              // 110: shoal.v1.Message
+	(*Will)(nil),                 // 111: shoal.v1.Will
+	(*Receiver)(nil),             // 112: shoal.v1.Receiver
+	(*ReceiveRule)(nil),          // 113: shoal.v1.ReceiveRule
+	(*Subscription)(nil),         // 114: shoal.v1.Subscription
+	(*ConnectorOverlap)(nil),     // 115: shoal.v1.ConnectorOverlap
+	(*HistoryCursor)(nil),        // 116: shoal.v1.HistoryCursor
+	(*HistoryMark)(nil),          // 117: shoal.v1.HistoryMark
+	(*LoadHistory)(nil),          // 118: shoal.v1.LoadHistory
+	(*HistoryReplay)(nil),        // 119: shoal.v1.HistoryReplay
+	(*Login)(nil),                // 120: shoal.v1.Login
 }
 var file_stream_proto_depIdxs = []int32{
 	5,   // 0: shoal.v1.Entry.proposals:type_name -> shoal.v1.Proposal
 	6,   // 1: shoal.v1.Proposal.batch:type_name -> shoal.v1.Batch
-	71,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
-	74,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
+	72,  // 2: shoal.v1.Proposal.fence:type_name -> shoal.v1.Fence
+	75,  // 3: shoal.v1.Proposal.outbox_answered:type_name -> shoal.v1.OutboxAnswered
 	44,  // 4: shoal.v1.Proposal.tick:type_name -> shoal.v1.Tick
 	46,  // 5: shoal.v1.Proposal.page:type_name -> shoal.v1.Page
-	68,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
-	69,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
+	69,  // 6: shoal.v1.Proposal.dispatch:type_name -> shoal.v1.Dispatch
+	70,  // 7: shoal.v1.Proposal.relieve:type_name -> shoal.v1.Relieve
 	47,  // 8: shoal.v1.Proposal.live:type_name -> shoal.v1.Live
 	48,  // 9: shoal.v1.Proposal.limits:type_name -> shoal.v1.ShardLimits
-	51,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
-	53,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
-	65,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
-	70,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
+	52,  // 10: shoal.v1.Proposal.announce:type_name -> shoal.v1.Announce
+	54,  // 11: shoal.v1.Proposal.load:type_name -> shoal.v1.Load
+	66,  // 12: shoal.v1.Proposal.arrival:type_name -> shoal.v1.Arrival
+	71,  // 13: shoal.v1.Proposal.behind:type_name -> shoal.v1.Behind
 	49,  // 14: shoal.v1.Proposal.budget:type_name -> shoal.v1.Budget
-	83,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
-	84,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
-	85,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
-	87,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
-	88,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
-	89,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
-	90,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
-	86,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
+	84,  // 15: shoal.v1.Proposal.disk_budget:type_name -> shoal.v1.DiskBudget
+	85,  // 16: shoal.v1.Proposal.refill:type_name -> shoal.v1.Refill
+	86,  // 17: shoal.v1.Proposal.cut:type_name -> shoal.v1.Cut
+	88,  // 18: shoal.v1.Proposal.skip:type_name -> shoal.v1.Skip
+	89,  // 19: shoal.v1.Proposal.history_budget:type_name -> shoal.v1.HistoryBudget
+	90,  // 20: shoal.v1.Proposal.history_page:type_name -> shoal.v1.HistoryPage
+	91,  // 21: shoal.v1.Proposal.room:type_name -> shoal.v1.Room
+	87,  // 22: shoal.v1.Proposal.give_up:type_name -> shoal.v1.GiveUp
 	20,  // 23: shoal.v1.Proposal.purge:type_name -> shoal.v1.Purge
-	91,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
-	92,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
+	92,  // 24: shoal.v1.Proposal.rules_version:type_name -> shoal.v1.RulesStamp
+	93,  // 25: shoal.v1.Proposal.history_pins:type_name -> shoal.v1.HistoryPins
 	15,  // 26: shoal.v1.Proposal.rules_update:type_name -> shoal.v1.RulesUpdate
 	17,  // 27: shoal.v1.Proposal.limits_update:type_name -> shoal.v1.LimitsUpdate
-	93,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
-	94,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
-	95,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
-	96,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
-	97,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
-	98,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
-	99,  // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
-	100, // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
-	101, // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
-	102, // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
-	103, // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
-	104, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
-	105, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
-	106, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
+	94,  // 28: shoal.v1.Proposal.erase:type_name -> shoal.v1.Erase
+	95,  // 29: shoal.v1.Proposal.birth:type_name -> shoal.v1.Birth
+	96,  // 30: shoal.v1.Proposal.node_up:type_name -> shoal.v1.NodeUp
+	97,  // 31: shoal.v1.Proposal.node_down:type_name -> shoal.v1.NodeDown
+	98,  // 32: shoal.v1.Proposal.place:type_name -> shoal.v1.Place
+	99,  // 33: shoal.v1.Proposal.set_node:type_name -> shoal.v1.SetNode
+	100, // 34: shoal.v1.Proposal.remove_node:type_name -> shoal.v1.RemoveNode
+	101, // 35: shoal.v1.Proposal.set_ban:type_name -> shoal.v1.SetBan
+	102, // 36: shoal.v1.Proposal.add_shards:type_name -> shoal.v1.AddShards
+	103, // 37: shoal.v1.Proposal.transfer:type_name -> shoal.v1.Transfer
+	104, // 38: shoal.v1.Proposal.set_replicas:type_name -> shoal.v1.SetReplicas
+	105, // 39: shoal.v1.Proposal.change_users:type_name -> shoal.v1.ChangeUsers
+	106, // 40: shoal.v1.Proposal.raise_version:type_name -> shoal.v1.RaiseVersion
+	107, // 41: shoal.v1.Proposal.recover:type_name -> shoal.v1.Recover
 	7,   // 42: shoal.v1.Batch.commands:type_name -> shoal.v1.Command
 	8,   // 43: shoal.v1.Command.append:type_name -> shoal.v1.Append
 	12,  // 44: shoal.v1.Command.open:type_name -> shoal.v1.Open
@@ -8900,110 +8967,111 @@ var file_stream_proto_depIdxs = []int32{
 	11,  // 54: shoal.v1.Command.retain:type_name -> shoal.v1.Retain
 	22,  // 55: shoal.v1.Command.confirm:type_name -> shoal.v1.Confirm
 	40,  // 56: shoal.v1.Command.connector:type_name -> shoal.v1.ConnectorCommand
-	107, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
+	108, // 57: shoal.v1.Command.history:type_name -> shoal.v1.HistoryCommand
 	21,  // 58: shoal.v1.Command.end_offline:type_name -> shoal.v1.EndOffline
 	14,  // 59: shoal.v1.Command.set_queue_limits:type_name -> shoal.v1.SetQueueLimits
 	13,  // 60: shoal.v1.Command.judge_will:type_name -> shoal.v1.JudgeWill
-	108, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
-	109, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
+	109, // 61: shoal.v1.Command.history_replay:type_name -> shoal.v1.HistoryReplayCommand
+	110, // 62: shoal.v1.Append.message:type_name -> shoal.v1.Message
 	9,   // 63: shoal.v1.Append.picks:type_name -> shoal.v1.Pick
 	32,  // 64: shoal.v1.Pick.without:type_name -> shoal.v1.Target
 	10,  // 65: shoal.v1.Pick.home:type_name -> shoal.v1.Home
 	0,   // 66: shoal.v1.Pick.policy:type_name -> shoal.v1.QueuePolicy
-	109, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
-	110, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
+	110, // 67: shoal.v1.Retain.message:type_name -> shoal.v1.Message
+	111, // 68: shoal.v1.Open.will:type_name -> shoal.v1.Will
 	23,  // 69: shoal.v1.Open.limits:type_name -> shoal.v1.QueueLimits
-	91,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
+	92,  // 70: shoal.v1.Open.rules_stamp:type_name -> shoal.v1.RulesStamp
 	0,   // 71: shoal.v1.SetQueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	16,  // 72: shoal.v1.RulesUpdate.queues:type_name -> shoal.v1.QueueRules
-	111, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
-	112, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
+	112, // 73: shoal.v1.QueueRules.receiver:type_name -> shoal.v1.Receiver
+	113, // 74: shoal.v1.QueueRules.rules:type_name -> shoal.v1.ReceiveRule
 	19,  // 75: shoal.v1.LimitsUpdate.queues:type_name -> shoal.v1.QueueUpdate
 	18,  // 76: shoal.v1.LimitsUpdate.tenants:type_name -> shoal.v1.TenantQuota
 	23,  // 77: shoal.v1.QueueUpdate.stored:type_name -> shoal.v1.QueueLimits
 	0,   // 78: shoal.v1.QueueLimits.policy:type_name -> shoal.v1.QueuePolicy
 	24,  // 79: shoal.v1.QueueLimits.configured:type_name -> shoal.v1.ConfiguredLimits
 	0,   // 80: shoal.v1.ConfiguredLimits.policy:type_name -> shoal.v1.QueuePolicy
-	113, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
-	109, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
-	109, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
+	114, // 81: shoal.v1.Subscribe.subscriptions:type_name -> shoal.v1.Subscription
+	110, // 82: shoal.v1.WaitingCopy.message:type_name -> shoal.v1.Message
+	110, // 83: shoal.v1.Received.message:type_name -> shoal.v1.Message
 	32,  // 84: shoal.v1.Received.targets:type_name -> shoal.v1.Target
 	31,  // 85: shoal.v1.Received.picks:type_name -> shoal.v1.TargetPick
 	32,  // 86: shoal.v1.TargetPick.target:type_name -> shoal.v1.Target
 	9,   // 87: shoal.v1.TargetPick.pick:type_name -> shoal.v1.Pick
 	39,  // 88: shoal.v1.ConnectorState.notes:type_name -> shoal.v1.ConnectorNote
-	114, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
+	115, // 89: shoal.v1.ConnectorState.overlap:type_name -> shoal.v1.ConnectorOverlap
 	37,  // 90: shoal.v1.ConnectorState.outage:type_name -> shoal.v1.BridgeOutage
 	38,  // 91: shoal.v1.BridgeOutage.rules:type_name -> shoal.v1.BridgeRule
 	3,   // 92: shoal.v1.ConnectorCommand.action:type_name -> shoal.v1.ConnectorCommand.Action
 	23,  // 93: shoal.v1.ConnectorCommand.limits:type_name -> shoal.v1.QueueLimits
 	41,  // 94: shoal.v1.ConnectorCommand.entries:type_name -> shoal.v1.ConnectorEntry
 	39,  // 95: shoal.v1.ConnectorCommand.notes:type_name -> shoal.v1.ConnectorNote
-	115, // 96: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
-	116, // 97: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
+	116, // 96: shoal.v1.ConnectorCommand.history:type_name -> shoal.v1.HistoryCursor
+	117, // 97: shoal.v1.ConnectorCommand.former:type_name -> shoal.v1.HistoryMark
 	37,  // 98: shoal.v1.ConnectorCommand.outage:type_name -> shoal.v1.BridgeOutage
-	109, // 99: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
-	109, // 100: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
+	110, // 99: shoal.v1.ConnectorEntry.message:type_name -> shoal.v1.Message
+	110, // 100: shoal.v1.RejectedMessage.message:type_name -> shoal.v1.Message
 	45,  // 101: shoal.v1.Tick.readings:type_name -> shoal.v1.ClockReading
-	109, // 102: shoal.v1.Page.messages:type_name -> shoal.v1.Message
-	109, // 103: shoal.v1.Live.message:type_name -> shoal.v1.Message
-	52,  // 104: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
-	32,  // 105: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
-	31,  // 106: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
-	57,  // 107: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
-	58,  // 108: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
-	59,  // 109: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
-	62,  // 110: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
-	63,  // 111: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
-	64,  // 112: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
-	81,  // 113: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
-	117, // 114: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
-	54,  // 115: shoal.v1.Load.file:type_name -> shoal.v1.LoadFile
-	55,  // 116: shoal.v1.LoadFile.summary:type_name -> shoal.v1.FileSummary
-	56,  // 117: shoal.v1.FileSummary.marks:type_name -> shoal.v1.FileMark
-	109, // 118: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
-	110, // 119: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
-	113, // 120: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
-	23,  // 121: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
-	60,  // 122: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
-	36,  // 123: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
-	28,  // 124: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
-	118, // 125: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
-	61,  // 126: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	109, // 127: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	110, // 128: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	109, // 129: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 130: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	61,  // 131: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	57,  // 132: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	58,  // 133: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	67,  // 134: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	66,  // 135: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	50,  // 136: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	119, // 137: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 138: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 139: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	109, // 140: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	73,  // 141: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	72,  // 142: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 143: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 144: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	76,  // 145: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 146: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	76,  // 147: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 148: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 149: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	77,  // 150: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	79,  // 151: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	80,  // 152: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	78,  // 153: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	82,  // 154: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	109, // 155: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	156, // [156:156] is the sub-list for method output_type
-	156, // [156:156] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	110, // 102: shoal.v1.Page.messages:type_name -> shoal.v1.Message
+	110, // 103: shoal.v1.Live.message:type_name -> shoal.v1.Message
+	50,  // 104: shoal.v1.Budget.owners:type_name -> shoal.v1.OwnerEntries
+	53,  // 105: shoal.v1.Announce.runs:type_name -> shoal.v1.AnnounceRun
+	32,  // 106: shoal.v1.AnnounceRun.targets:type_name -> shoal.v1.Target
+	31,  // 107: shoal.v1.AnnounceRun.picks:type_name -> shoal.v1.TargetPick
+	58,  // 108: shoal.v1.Load.messages:type_name -> shoal.v1.LoadMessage
+	59,  // 109: shoal.v1.Load.queues:type_name -> shoal.v1.LoadQueue
+	60,  // 110: shoal.v1.Load.sessions:type_name -> shoal.v1.LoadSession
+	63,  // 111: shoal.v1.Load.retained:type_name -> shoal.v1.LoadRetained
+	64,  // 112: shoal.v1.Load.wakes:type_name -> shoal.v1.LoadWake
+	65,  // 113: shoal.v1.Load.due:type_name -> shoal.v1.LoadDue
+	82,  // 114: shoal.v1.Load.tails:type_name -> shoal.v1.LoadTail
+	118, // 115: shoal.v1.Load.histories:type_name -> shoal.v1.LoadHistory
+	55,  // 116: shoal.v1.Load.file:type_name -> shoal.v1.LoadFile
+	56,  // 117: shoal.v1.LoadFile.summary:type_name -> shoal.v1.FileSummary
+	57,  // 118: shoal.v1.FileSummary.marks:type_name -> shoal.v1.FileMark
+	110, // 119: shoal.v1.LoadMessage.message:type_name -> shoal.v1.Message
+	111, // 120: shoal.v1.LoadSession.will:type_name -> shoal.v1.Will
+	114, // 121: shoal.v1.LoadSession.subscriptions:type_name -> shoal.v1.Subscription
+	23,  // 122: shoal.v1.LoadSession.limits:type_name -> shoal.v1.QueueLimits
+	61,  // 123: shoal.v1.LoadSession.received:type_name -> shoal.v1.LoadReceived
+	36,  // 124: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
+	28,  // 125: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
+	119, // 126: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
+	62,  // 127: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	110, // 128: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	111, // 129: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	110, // 130: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 131: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	62,  // 132: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	58,  // 133: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	59,  // 134: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	68,  // 135: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	67,  // 136: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	51,  // 137: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	120, // 138: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 139: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 140: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	110, // 141: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	74,  // 142: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	73,  // 143: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 144: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 145: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	77,  // 146: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 147: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	77,  // 148: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 149: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 150: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	78,  // 151: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	80,  // 152: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	81,  // 153: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	79,  // 154: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	83,  // 155: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	110, // 156: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	157, // [157:157] is the sub-list for method output_type
+	157, // [157:157] is the sub-list for method input_type
+	157, // [157:157] is the sub-list for extension type_name
+	157, // [157:157] is the sub-list for extension extendee
+	0,   // [0:157] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }
@@ -9027,7 +9095,7 @@ func file_stream_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_stream_proto_rawDesc), len(file_stream_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   84,
+			NumMessages:   85,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

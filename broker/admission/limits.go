@@ -26,6 +26,8 @@ type Limits struct {
 	Disconnect bool
 	// Pause says that Disconnect is off, also if less specific Limits have it.
 	Pause bool
+	// WhenStopped is RefuseWhenStopped if an MQTT 5 client gets 0x97 for a message without room. Otherwise that waits.
+	WhenStopped string
 	// MaxPacketBytes is the Maximum Packet Size for the client.
 	MaxPacketBytes int
 	// MaxPayloadBytes limits the payload of a PUBLISH and of a Will. Unlike a packet that is too large,
@@ -70,6 +72,9 @@ type Limits struct {
 	// no effect.
 	MaxSubscriptions int
 }
+
+// RefuseWhenStopped is a value of Limits.WhenStopped.
+const RefuseWhenStopped = "refuse"
 
 // Quota limits what the clients of a user, or of a listener, may do together on this node.
 // Zero means no limit.

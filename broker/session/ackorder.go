@@ -54,6 +54,15 @@ func (a *AckOrder[R]) Pop() (R, bool) {
 	return a.slots.pop().result, true
 }
 
+// All visits the results of the places that were not popped.
+func (a *AckOrder[R]) All(yield func(R) bool) {
+	for i := range a.slots.len() {
+		if !yield(a.slots.at(i).result) {
+			return
+		}
+	}
+}
+
 // Clear removes all places. It calls yield with the result of each, or with what was given to Push.
 func (a *AckOrder[R]) Clear(yield func(R)) {
 	for a.slots.len() > 0 {

@@ -59,10 +59,12 @@ var (
 	ErrClosed = errors.New("connection closed")
 )
 
-// FullQueue is an ErrNoSpace for one queue, which has reached a limit that queues share.
+// FullQueue is an ErrNoSpace for one queue.
 type FullQueue struct {
 	// Client has the queue. Limit is a configuration key.
 	Client, Limit string
+	// HoldsOthers: behind the message that waits are some for which there is room.
+	HoldsOthers bool
 }
 
 func (e FullQueue) Error() string {
@@ -72,9 +74,11 @@ func (e FullQueue) Error() string {
 // Is makes it an ErrNoSpace.
 func (FullQueue) Is(target error) bool { return target == ErrNoSpace }
 
-// Holder is a publisher that cannot be refused, as with MQTT 3. If there is no room for one of its messages of QoS 1 or 2, that
-// waits in the Link, and all later ones wait behind it. Close gives up those that still wait.
+// Holder is a publisher that can wait. If there is no room for one of its messages of QoS 1 or 2, that waits in the Link, and all
+// later ones wait behind it. Close gives up those that still wait.
 type Holder interface {
+	// Waits reports whether a message waits for one of the errors of Held. Otherwise it is refused with that error.
+	Waits(shortage error) bool
 	// Held is called about once a second while messages wait, with ErrNoSpace, a FullQueue, ErrOverfull or ErrRetainFull. It is called
 	// with nil when the waiting ends.
 	Held(shortage error)
@@ -130,7 +134,7 @@ type OpenRequest struct {
 	// Waits, if not nil, reports whether the client is still waiting for its CONNACK. The Link calls it
 	// before another connection is ended in favour of this client.
 	Waits func() bool
-	// Holder is nil if the client can be told that there is no room for a message.
+	// Holder is nil if all messages without room are refused.
 	Holder Holder
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/replication/routing"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
+	"github.com/shoalmq/shoal/cluster/internal/state/stops"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -126,12 +127,16 @@ func (p *Process) volatileToNodes(t *directory.Targets, m *shoalpb.Message) (con
 	return congested
 }
 
-// Slow tells the other nodes for which subscribers their publishers have to wait. The message may be lost,
-// so the caller has to repeat it.
+// Slow tells the other nodes for which subscribers their publishers have to wait, and puts the stops in force here. The message
+// may be lost, so the caller has to repeat it.
 func (n *Links) Slow(s *shoalpb.Slowdown) {
+	n.receiveStops(n.Peers.Node(), s)
 	p := n.proc.Load()
 	if p == nil {
 		return
+	}
+	if !n.View.Features().Stops {
+		s = stops.ForPrevious(s)
 	}
 	var others []routing.Process
 	n.View.Read(func(d *routing.Machine) {

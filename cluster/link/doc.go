@@ -25,7 +25,7 @@
 //	rest.go       measures whether its client waits for answers, or can wait for a batch
 //	route.go      finds its targets and puts it into their streams; qos0.go does so for QoS 0
 //	order.go      gets its paths from package order, and checks the waits that this names
-//	stops.go      keeps it away from full queues, and refused.go repeats it where a shard had no room
+//	stops.go      keeps it away from the full queues in stop_table.go, and refused.go repeats it where a shard had no room
 //	retain.go     sends a retained one to the shard that stores it
 //	fanout.go     collects the answers of its targets
 //	received.go   sends QoS 2 of a durable session through the outbox of the session's shard; receipts.go

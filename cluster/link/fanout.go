@@ -47,7 +47,7 @@ func (f *fanout) awaitVolatile() func(error) {
 
 // finishPart records the result of one part, unless the client has to wait until the register has room.
 func (f *fanout) finishPart(err error) {
-	if err == session.ErrRetainFull && f.link.holder != nil {
+	if err == session.ErrRetainFull && f.link.waitsFor(err) {
 		f.link.keepRefused(f, f.retained.m, nil)
 		return
 	}

@@ -87,9 +87,9 @@ func (n *Links) acceptForwardOn(stream peers.StreamNumber, r *shoalpb.ForwardReq
 
 // applySlowdown takes the stops of a node's Slowdown, and passes the rest to the MQTT side.
 func (n *Links) applySlowdown(node string, s *shoalpb.Slowdown) {
-	n.receiveStops(s)
-	if local := n.Local.Load(); local != nil {
-		(*local).SlowFor(node, &shoalpb.Slowdown{Group: s.Group, Subscribers: s.Subscribers})
+	starved := n.receiveStops(node, s)
+	if local := n.Local.Load(); local != nil && s.Group == 0 {
+		(*local).SlowFor(node, &shoalpb.Slowdown{Subscribers: starved})
 	}
 }
 

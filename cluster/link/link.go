@@ -20,7 +20,7 @@ type Link struct {
 	client string
 	conn   uint64
 	sink   session.Sink
-	holder session.Holder // nil if the client can be told that there is no room
+	holder session.Holder // nil if all messages without room are refused
 	payer  uint64         // as in session.Opened; 0 for an operator
 	// durable is nil for a transient session. Its parts have their own locks.
 	durable *durableState

@@ -7,7 +7,6 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/messaging/leader"
 	"github.com/shoalmq/shoal/cluster/internal/messaging/outbound"
 	"github.com/shoalmq/shoal/cluster/internal/replication/raftgroup"
-	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Links serves the MQTT side of this node: it opens sessions, sends publishes to shards and
@@ -32,10 +31,7 @@ func New(c outbound.Config, replicas *raftgroup.Replicas, lead leader.Config) *L
 	n.RetainedReader = leader.NewRegisters(c.Tasks, n.Peers, n.AcceptSettle)
 	n.RetainedReader.WarnTo(c.Log)
 	lead.Registers, lead.Processes = n.RetainedReader, n
-	lead.Slow = func(s *shoalpb.Slowdown) {
-		n.applySlowdown(n.Peers.Node(), s)
-		n.Slow(s)
-	}
+	lead.Slow = n.Slow
 	lead.IsFull = func(group uint32) bool { return c.Space.IsFull(group) }
 	n.Leads = leader.NewLeads(lead)
 	return n

@@ -29,13 +29,15 @@ type publishState struct {
 
 	// Owned by the goroutine of the resumer.
 	reportedHeld bool // the holder was last told that messages wait
+	holdsOthers  bool // Link.holdsOthers has found a message since
 
 	// Safe for concurrent use.
 	queues    groupQueues
 	tracker   tracker
 	registers registerWrites
-	pickBytes atomic.Int64 // size of the picks of unanswered messages: see Link.reservePicks
-	rest      atomic.Int64 // before the last publish: see Link.noteRest
+	trial     atomic.Pointer[trial] // nil until a message meets the stop of a queue that is read
+	pickBytes atomic.Int64          // size of the picks of unanswered messages: see Link.reservePicks
+	rest      atomic.Int64          // before the last publish: see Link.noteRest
 	// hasGivenUp: a publish has failed without a refusal that the client hears. The client will repeat it on its next
 	// connection, so its later publishes of QoS 1 and 2 must not get ahead.
 	hasGivenUp  atomic.Bool
@@ -70,6 +72,8 @@ type publish struct {
 	shortage error
 	// hasCredit: it passes the stops of queues that are read. See Link.checkStops.
 	hasCredit bool
+	// isSeen: Link.holdsOthers has looked at it.
+	isSeen bool
 	// since is when it began to wait, on the boot-time clock.
 	since time.Duration
 }
@@ -182,7 +186,11 @@ func (l *Link) submit(p *publish) {
 	if l.blocked {
 		p.since = task.BootTime()
 		l.pub.waiting = append(l.pub.waiting, p)
+		awaitsSpace := l.pub.awaitsSpace
 		l.mu.Unlock()
+		if awaitsSpace && l.holder != nil && l.holder.UnreadAcks() > 0 { // that may give the first one credit
+			l.proc.resumer.add(l)
+		}
 		return
 	}
 	answeredAt := l.pub.answeredAt
@@ -344,6 +352,12 @@ func (l *Link) waitState() (isBlocked, isBehind bool) {
 
 // reportHeld tells the holder for which room the publishes wait, or with nil that they no longer do. Only the resumer calls it.
 func (l *Link) reportHeld(shortage error) {
+	if full, isQueue := shortage.(session.FullQueue); isQueue {
+		full.HoldsOthers = l.holdsOthers()
+		shortage = full
+	} else {
+		l.pub.holdsOthers = false
+	}
 	if (shortage != nil || l.pub.reportedHeld) && !l.isClosed() {
 		l.pub.reportedHeld = shortage != nil
 		l.holder.Held(shortage)

@@ -11,7 +11,7 @@ import (
 )
 
 // A shard may have no room for a message that has passed the stops: it is overfull, or at the limit for retained messages. Other
-// targets have the message by then. If the client cannot be told, the link repeats the command for that shard alone, one at a time
+// targets have the message by then. If the client waits for room, the link repeats the command for that shard alone, one at a time
 // and in order. The acknowledgement and the client's later messages wait meanwhile.
 
 // maxRepeatPause bounds the pause between two repeats, each of which costs a commit.
@@ -79,7 +79,7 @@ func (l *Link) resumeRefused() bool {
 	}
 	why := r.why()
 	if r.target != nil && isDue {
-		if stopped := l.checkStops(&r.publish, []directory.ShardTarget{*r.target}); stopped != nil {
+		if stopped := l.checkStops(&r.publish, &directory.Targets{Shards: []directory.ShardTarget{*r.target}}); stopped != nil {
 			why, isDue = stopped, false
 		}
 	}

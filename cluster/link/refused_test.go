@@ -22,6 +22,8 @@ func (h *holder) Held(shortage error) {
 	}
 }
 
+func (*holder) Waits(error) bool { return true }
+
 func (*holder) UnreadAcks() int { return 0 }
 
 func retainFull() *shoalpb.Answer { return &shoalpb.Answer{Code: shoalpb.Code_CODE_RETAIN_FULL} }

@@ -19,7 +19,7 @@ import (
 //     subscription that the match has not seen.
 //   - Package order says that p could overtake an earlier message.
 //   - An outbox that p needs is full, or the link's unanswered messages have too many picks.
-//   - There is no room on a disk or in a queue, and the client cannot be told.
+//   - There is no room on a disk or in a queue, and the client waits for that.
 func (l *Link) route(p *publish) bool {
 	if l.isVoid() {
 		l.refuseVoid(p)
@@ -66,7 +66,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 	}
 	var shortage error
 	if !n.MayStore(p.m, t) {
-		if shortage = session.ErrNoSpace; !l.mayBeRepeat(p) {
+		if shortage = session.ErrNoSpace; !l.mayBeRepeat(p, shortage) {
 			return l.handleShortage(p, shortage)
 		}
 	}
@@ -76,7 +76,7 @@ func (l *Link) routeToTargets(p *publish) bool {
 		return false
 	}
 	if shortage == nil { // only now are the members of Shared Subscriptions known
-		if shortage = l.checkStops(p, t.Shards); shortage != nil && !l.mayBeRepeat(p) {
+		if shortage = l.checkStops(p, t); shortage != nil && !l.mayBeRepeat(p, shortage) {
 			return l.handleShortage(p, shortage)
 		}
 	}
@@ -129,19 +129,18 @@ func (l *Link) reservePicks(t *directory.Targets) (size int64, ok bool) {
 	return size, true
 }
 
-// mayBeRepeat reports whether p goes to the publisher's shard although there is no room. The shard
-// knows whether it has accepted the message before, and refuses it if not. MQTT 3 clients cannot be told of
-// a refusal, so their messages wait.
-func (l *Link) mayBeRepeat(p *publish) bool { return p.received && p.dup && l.holder == nil }
+// mayBeRepeat reports whether p goes to the publisher's shard although there is no room, because it would be refused otherwise.
+// The shard knows whether it has accepted the message before, and refuses it if not.
+func (l *Link) mayBeRepeat(p *publish, shortage error) bool {
+	return p.received && p.dup && !l.waitsFor(shortage)
+}
 
-// handleShortage refuses a publish for which there is no room. An MQTT 3 client cannot be told that: an
-// acknowledgement would lose the message, and after a disconnect the client would send it again for ever. So
-// for such a client handleShortage returns false, and the publish waits. The connection stays open, so that
+// handleShortage refuses a publish for which there is no room, or returns false if it waits. The connection stays open, so that
 // the client can still empty its own queue.
 func (l *Link) handleShortage(p *publish, shortage error) bool {
 	if l.isClosed() {
 		l.pub.hasGivenUp.Store(true)
-	} else if l.holder != nil {
+	} else if l.waitsFor(shortage) {
 		p.shortage = shortage
 		return false
 	}
@@ -157,7 +156,7 @@ func (l *Link) pass(m *shoalpb.Message, later bool, token session.Token) session
 		return session.PassedNot
 	}
 	local, remote, ok := order.Shortcut(t, n.Peers.Node())
-	if !ok || remote >= 0 && !later {
+	if !ok || remote >= 0 && !later || l.isStopped(m, t) {
 		return session.PassedNot
 	}
 	n.NoteTargets(m, t)
@@ -185,7 +184,7 @@ func (l *Link) routePublish(p *publish, t *directory.Targets, plan *order.Plan, 
 		f.missing.Add(1)
 		c.Done = func(n uint64, a *shoalpb.Answer, err error) {
 			f.link.pub.tracker.arrived(ticket)
-			if a.GetCode() == shoalpb.Code_CODE_NO_ROOM && f.link.holder != nil {
+			if a.GetCode() == shoalpb.Code_CODE_NO_ROOM && f.link.waitsFor(session.ErrOverfull) {
 				f.link.keepRefused(f, m, target)
 			} else {
 				f.answered(n, a, err)

@@ -1,11 +1,10 @@
 package link
 
 import (
+	"math/rand/v2"
+	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/directory"
@@ -24,109 +23,103 @@ const maxCredit = 128
 // credit on a message of its own, such as its status, and would then never acknowledge anything.
 const stallTime = 10 * time.Second
 
-// nodeStops has the stops that the leaders of shards have sent. The zero value is empty. Safe for concurrent use.
-type nodeStops struct {
-	// table is nil while no queue is full.
-	table atomic.Pointer[stops.Table]
+// maxWatchedReaders bounds the readers of one stops.Trial.
+const maxWatchedReaders = 8
 
-	mu   sync.Mutex
-	last map[uint32]*shoalpb.Slowdown // by shard
+// waitsFor reports whether the client's messages wait in a shortage. Otherwise they are refused.
+func (l *Link) waitsFor(shortage error) bool { return l.holder != nil && l.holder.Waits(shortage) }
+
+// isStopped reports whether a stop matches a message, whatever credit its client has.
+func (l *Link) isStopped(m *shoalpb.Message, t *directory.Targets) bool {
+	table := l.proc.stops.load()
+	return table != nil && table.Find(stops.Publish{Message: m, Payer: l.payer}, t) != nil
 }
 
-// receive replaces the stops of a shard for stops.Lifetime. It calls changed whenever the table has changed.
-func (x *nodeStops) receive(s *shoalpb.Slowdown, changed func()) {
-	s = &shoalpb.Slowdown{Group: s.Group, Stops: s.Stops, IsCut: s.IsCut}
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	before := x.last[s.Group]
-	if len(s.Stops) == 0 {
-		if before != nil {
-			x.remove(s.Group, changed)
-		}
-		return
-	}
-	if x.last == nil {
-		x.last = map[uint32]*shoalpb.Slowdown{}
-	}
-	if x.last[s.Group] = s; !proto.Equal(before, s) {
-		x.set(s.Group, stops.NewList(s), changed)
-	}
-	time.AfterFunc(stops.Lifetime, func() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		if x.last[s.Group] == s {
-			x.remove(s.Group, changed)
-		}
-	})
-}
-
-// remove and set are called with mu held.
-func (x *nodeStops) remove(group uint32, changed func()) {
-	delete(x.last, group)
-	x.set(group, nil, changed)
-}
-
-func (x *nodeStops) set(group uint32, l *stops.List, changed func()) {
-	if next := x.load().With(group, l); next == nil {
-		x.table.Store(nil)
-	} else {
-		x.table.Store(&next)
-	}
-	changed()
-}
-
-func (x *nodeStops) load() stops.Table {
-	if t := x.table.Load(); t != nil {
-		return *t
-	}
-	return nil
-}
-
-// receiveStops takes those of a Slowdown, if it comes from a shard.
-func (n *Links) receiveStops(s *shoalpb.Slowdown) {
-	if s.Group != 0 {
-		n.stops.receive(s, func() {
-			if p := n.proc.Load(); p != nil {
-				p.SpaceChanged()
-			}
-		})
-	}
-}
-
-// StoppedBy returns a client whose full queue keeps the messages of a topic back, "" if there is none.
-func (n *Links) StoppedBy(topic string) string {
-	m := &shoalpb.Message{Topic: topic, Qos: 1}
-	return n.stops.load().Find(stops.Publish{Message: m}, n.View.Routes.Match(topic).Shards).GetClient()
-}
-
-// checkStops returns an error if p must not go to these shards now. It spends the link's credit if that helps.
+// checkStops returns an error if p must not go to these targets now.
 //
 // An application may acknowledge a message only after it has published the result. If that waited for the application's own
-// queue, or for that of another such application, it would wait for ever. So a client whose queue is full has credit for one
-// message, and for one more with each that it acknowledges.
-func (l *Link) checkStops(p *publish, targets []directory.ShardTarget) error {
+// queue, or for that of another such application, it would wait for ever. So a message may get credit, with which it passes the
+// stops of queues that are read.
+func (l *Link) checkStops(p *publish, t *directory.Targets) error {
 	table := l.proc.stops.load()
 	if table == nil {
 		return nil
 	}
-	x := stops.Publish{Message: p.m, Payer: l.payer, HasCredit: p.hasCredit, TakesOutbox: p.received}
-	stop := table.Find(x, targets)
-	if stop != nil && !p.hasCredit && l.durable != nil && table.Names(l.client) {
-		x.HasCredit = true
-		if firm := table.Find(x, targets); firm != nil {
-			stop = firm
-		} else if p.hasCredit = l.spendCredit(); p.hasCredit {
-			return nil
+	var read []*shoalpb.Stop
+	for stop := range table.Matching(stops.Publish{Message: p.m, Payer: l.payer, TakesOutbox: p.received}, t) {
+		if !stop.IsRead {
+			return session.FullQueue{Client: stop.Client, Limit: stop.Limit}
 		}
+		read = append(read, stop)
 	}
-	if stop == nil {
+	if len(read) == 0 || p.hasCredit {
 		return nil
 	}
-	return session.FullQueue{Client: stop.Client, Limit: stop.Limit}
+	full := session.FullQueue{Client: read[0].Client, Limit: read[0].Limit}
+	if table.Names(l.client) {
+		p.hasCredit = l.breaksCycle(read) || l.durable != nil && l.spendCredit()
+	} else if l.waitsFor(full) {
+		p.hasCredit = l.passesTrial(read)
+	}
+	if p.hasCredit {
+		return nil
+	}
+	return full
 }
 
-// spendCredit reports whether the client has credit for a message. The acknowledgements of one that is not read, because too many
-// of its messages wait, count in advance.
+// breaksCycle reports whether a client with a full queue passes these stops, because the node does not read its acknowledgements.
+// The stops must be at limits of single queues, so that those of disk and memory remain.
+func (l *Link) breaksCycle(read []*shoalpb.Stop) bool {
+	isShared := func(s *shoalpb.Stop) bool { return !shoalpb.Limit(s.Limit).IsOwn() }
+	return l.holder != nil && !slices.ContainsFunc(read, isShared) && l.holder.UnreadAcks() > 0
+}
+
+// trial is the stops.Trial of a link.
+type trial struct {
+	mu sync.Mutex
+	stops.Trial
+}
+
+// passesTrial reports whether a message passes these stops, because their readers may be waiting for it.
+func (l *Link) passesTrial(read []*shoalpb.Stop) bool {
+	l.pub.trial.CompareAndSwap(nil, new(trial))
+	t, readers := l.pub.trial.Load(), stops.Progress{}
+	for _, stop := range read[:min(len(read), maxWatchedReaders)] {
+		if finished, isKnown := l.proc.stops.finished(stop.Client); isKnown {
+			readers[stop.Client] = finished
+		}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	passes, look := t.Pass(readers, rand.Float64())
+	if look > 0 {
+		time.AfterFunc(look, func() {
+			t.mu.Lock()
+			t.Look(l.proc.stops.finished)
+			t.mu.Unlock()
+			l.proc.resumer.add(l)
+		})
+	}
+	return passes
+}
+
+// holdsOthers reports whether a message waits only because an earlier one of its client does. Only the resumer calls it.
+func (l *Link) holdsOthers() bool {
+	var unseen []*shoalpb.Message
+	l.mu.Lock()
+	for i := len(l.pub.waiting) - 1; i > 0 && !l.pub.waiting[i].isSeen && !l.pub.holdsOthers; i-- {
+		l.pub.waiting[i].isSeen, unseen = true, append(unseen, l.pub.waiting[i].m)
+	}
+	l.mu.Unlock()
+	l.pub.holdsOthers = l.pub.holdsOthers || slices.ContainsFunc(unseen, func(m *shoalpb.Message) bool {
+		t := l.proc.N.View.Picked(l.proc.N.View.Routes.Match(m.Topic), m)
+		return m.Qos > 0 && len(t.Shards)+len(t.Nodes) > 0 && !l.isStopped(m, t)
+	})
+	return l.pub.holdsOthers
+}
+
+// spendCredit reports whether a client whose own queue is full has credit: for one message, and for one more with each that it
+// acknowledges. The acknowledgements of one that is not read, because too many of its messages wait, count in advance.
 func (l *Link) spendCredit() bool {
 	credit, unread := &l.durable.credit, 0
 	if credit.Load() < 0 && l.holder != nil {

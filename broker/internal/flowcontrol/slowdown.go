@@ -16,10 +16,10 @@ const (
 	turnLength        = 100 * time.Millisecond
 
 	// maxFilters bounds the Topic Filters of one subscriber in a Slowdown, and maxFilterBytes their length. Beyond
-	// them one filter stands for all. maxSlowdownBytes bounds a Slowdown.
+	// them one filter stands for all. MaxSlowdownBytes bounds a Slowdown.
 	maxFilters       = 256
 	maxFilterBytes   = 16 << 10
-	maxSlowdownBytes = 256 << 10
+	MaxSlowdownBytes = 256 << 10
 )
 
 // Subscriber is a starved subscriber of this node.
@@ -29,10 +29,6 @@ type Subscriber struct {
 	Payer uint64
 	// Filters are a result of Cover.
 	Filters []string
-	// Blocks says that the subscriber is not starved, but its queue is full and its policy makes publishers wait.
-	Blocks bool
-	// Rules are those of shoalpb.Starved.
-	Rules []*shoalpb.ReceiveRule
 }
 
 // Cover returns a short list of Topic Filters that matches every topic that filters match. filters may
@@ -83,24 +79,23 @@ func SlowdownFor(starved []Subscriber, now time.Duration) *shoalpb.Slowdown {
 	type named struct {
 		filter string
 		payer  uint64
-		blocks bool
 	}
 	out, size, seen := &shoalpb.Slowdown{}, 0, map[named]bool{}
 	for _, s := range starved {
-		one := &shoalpb.Starved{Client: s.Client, Blocks: s.Blocks, Rules: s.Rules}
-		if !s.Blocks && countByPayer[s.Payer] > maxStarvedPerUser && now/turnLength%2 == 1 {
+		one := &shoalpb.Starved{Client: s.Client}
+		if countByPayer[s.Payer] > maxStarvedPerUser && now/turnLength%2 == 1 {
 			one.Payer = s.Payer
 		}
 		for _, f := range s.Filters {
-			if n := (named{f, one.Payer, one.Blocks}); !seen[n] {
-				seen[n] = len(s.Rules) == 0
+			if n := (named{f, one.Payer}); !seen[n] {
+				seen[n] = true
 				one.Filters = append(one.Filters, f)
 			}
 		}
-		if len(one.Filters) == 0 && !one.Blocks {
+		if len(one.Filters) == 0 {
 			continue
 		}
-		if size += one.SizeVT(); size > maxSlowdownBytes {
+		if size += one.SizeVT(); size > MaxSlowdownBytes {
 			break
 		}
 		out.Subscribers = append(out.Subscribers, one)

@@ -18,16 +18,14 @@ func matcherAt(now time.Duration, starved ...Subscriber) *Matcher {
 }
 
 func TestOnlyFeedersWait(t *testing.T) {
-	m := matcherAt(0,
-		Subscriber{Client: "app", Payer: 1, Filters: Cover([]string{"$share/g/plant/+"})},
-		Subscriber{Client: "full", Payer: 2, Filters: []string{"orders"}, Blocks: true})
-	for name, want := range map[string][2]string{"plant/a": {"app", ""}, "plant/a/b": {}, "orders": {"", "full"}} {
-		if got := [2]string{m.SlowedBy(name, 7), m.BlockedBy(name)}; got != want {
-			t.Errorf("%s is slowed and blocked by %q, want %q", name, got, want)
+	m := matcherAt(0, Subscriber{Client: "app", Payer: 1, Filters: Cover([]string{"$share/g/plant/+"})})
+	for name, want := range map[string]string{"plant/a": "app", "plant/a/b": ""} {
+		if got := m.SlowedBy(name, 7); got != want {
+			t.Errorf("%s is slowed by %q, want %q", name, got, want)
 		}
 	}
-	if !m.IsBlocking("full") || m.IsBlocking("app") || matcherAt(0) != nil {
-		t.Error("the wrong clients block")
+	if matcherAt(0) != nil {
+		t.Error("there is a matcher without subscribers")
 	}
 }
 
@@ -58,7 +56,7 @@ func TestCrowdCannotPushOthersOut(t *testing.T) {
 		starved = append(starved, Subscriber{Client: fmt.Sprint("a", i), Payer: 1, Filters: []string{fmt.Sprint(i, strings.Repeat("x", 1000))}})
 	}
 	starved = append(starved, Subscriber{Client: "z", Payer: 2, Filters: []string{"plant"}})
-	if size := SlowdownFor(starved, 0).SizeVT(); size > maxSlowdownBytes+maxSlowdownBytes/100 || matcherAt(0, starved...).SlowedBy("plant", 2) != "z" {
+	if size := SlowdownFor(starved, 0).SizeVT(); size > MaxSlowdownBytes+MaxSlowdownBytes/100 || matcherAt(0, starved...).SlowedBy("plant", 2) != "z" {
 		t.Errorf("%d bytes, or z is missing", size)
 	}
 }

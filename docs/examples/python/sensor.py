@@ -20,6 +20,15 @@ if user := os.environ.get("MQTT_USER"):
 if ca := os.environ.get("MQTT_CA"):
     client.tls_set(ca)
 client.on_connect = lambda client, userdata, flags, reason_code, properties: print("connected:", reason_code, flush=True)
+
+
+def check_answer(client, userdata, mid, reason_code, properties):
+    # The library counts a refused message as published, and does not send it again.
+    if reason_code.is_failure:
+        print("a reading is refused:", reason_code, file=sys.stderr, flush=True)
+
+
+client.on_publish = check_answer
 client.connect(host, port)
 client.loop_start()  # a thread that also connects again when the connection is lost
 

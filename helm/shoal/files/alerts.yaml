@@ -126,7 +126,7 @@ groups:
         expr: max by (namespace, job) (shoal_health_problems{kind="publishers_stopped"}) > 0
         labels: {severity: critical}
         annotations:
-          summary: A queue has no room, so its publishers are refused or wait
+          summary: A queue has no room, so its publishers wait
           description: "`shoal health` names the session, and says since when it is offline. Bring its client back, or run `shoal session delete` for it."
 
       # The counter goes on at the shard's next leader, so it is put together before its growth is measured.

@@ -13,8 +13,13 @@ func (l *Lead) runBudget(ctx context.Context) {
 	var planner capacity.MemoryPlanner
 	for ctx.Err() == nil {
 		var own capacity.Memory
-		l.shard.replica.Read(func(m *Machine) { own = memoryOf(m) })
-		own.Total = l.shard.config.maxQueued()
+		total, hasOwners := l.shard.config.maxQueued(), l.shard.view.Features().Stops
+		l.shard.replica.Read(func(m *Machine) {
+			own = memoryOf(m)
+			if own.Total = total; hasOwners && own.Borrows() {
+				own.Owners = m.LargestOwners()
+			}
+		})
 		every := budgetIdleInterval
 		var others capacity.OtherShards
 		if own.Borrows() {
@@ -40,5 +45,5 @@ func (l *Lead) runBudget(ctx context.Context) {
 // memoryOf leaves out Total, which is in the node's configuration.
 func memoryOf(m *Machine) capacity.Memory {
 	usage := m.QueueUsage()
-	return capacity.Memory{Part: m.Limits().Queued, Used: usage.Used, Budget: usage.Budget, IsMoving: usage.Moving}
+	return capacity.Memory{Part: m.Limits().Queued, Used: usage.Used, Budget: usage.Budget, IsMoving: usage.Moving, OwnerBudgets: usage.OwnerBudgets}
 }

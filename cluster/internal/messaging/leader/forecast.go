@@ -110,7 +110,7 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 			addForecast(&x.inherited, session.QueueForecast{Client: client})
 		}
 		x.countsTails, maxByMemory = m.Limits().QueuedCountsTails, m.DiskUsage().MaxByMemory
-		for _, client := range m.BlockingClients() {
+		for _, client := range m.StoppingClients() {
 			x.noDisk[client], x.blocking[client] = !x.countsTails, true
 		}
 		for _, loss := range m.RecentLosses(now) {

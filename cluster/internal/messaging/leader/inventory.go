@@ -34,7 +34,7 @@ func (l *Lead) readSessions(ctx context.Context, req *shoalpb.SessionsRequest) *
 			r.Queued = &u.Used
 		}
 		if req.Exact && req.Prefix == "" {
-			r.Payers = m.Payers()
+			r.Payers, r.Owners = m.Payers(), m.LargestOwners()
 		}
 		if req.Exact {
 			if i := m.Session(req, now); i != nil && l.readers.addUnread(m, i) >= req.MinQueued {

@@ -40,7 +40,7 @@ type Lead struct {
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
 	deadlineMoved task.Signal     // runClock
-	blockingMoved task.Signal     // runBlocking
+	stopsMoved    task.Signal     // runStops
 	budgetLow     task.Signal     // runBudget
 	diskBudgetLow task.Signal     // runRoom
 	pinsDue       task.Signal     // runPins
@@ -50,7 +50,7 @@ type Lead struct {
 
 	forecast    atomic.Pointer[forecast]         // written by runForecast; nil before its first measurement
 	diskOutlook atomic.Pointer[capacity.Outlook] // written by runRoom; nil while it is unknown
-	stopping    atomic.Pointer[stoppingQueues]   // written by runBlocking; nil before the first stop
+	stopping    atomic.Pointer[stoppingQueues]   // written by runStops; nil before the first stop
 	// proposedQuotas counts the proposals of SetTenantQuotas that have no outcome yet.
 	proposedQuotas atomic.Int32
 	controlTopics  atomic.Pointer[ControlTopics] // written by runControlTopics; nil before its first search
@@ -83,7 +83,7 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 
 		fenceGrew:     task.NewSignal(),
 		deadlineMoved: task.NewSignal(),
-		blockingMoved: task.NewSignal(),
+		stopsMoved:    task.NewSignal(),
 		budgetLow:     task.NewSignal(),
 		diskBudgetLow: task.NewSignal(),
 		pinsDue:       task.NewSignal(),
@@ -105,7 +105,7 @@ func (l *Lead) start() {
 	l.awaitFormerLeads()
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
-		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runBlocking, l.runLimits, l.runPurges,
+		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runStops, l.runLimits, l.runPurges,
 		l.rules.runFollow,
 		l.runBudget, l.runRoom, l.runPins, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
 		l.runControlTopics,
@@ -204,8 +204,8 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	if eff.Stranded {
 		l.reliever.stranded.Set()
 	}
-	if eff.BlockingMoved {
-		l.blockingMoved.Set()
+	if eff.StopsMoved {
+		l.stopsMoved.Set()
 	}
 	if eff.BudgetLow {
 		l.budgetLow.Set()

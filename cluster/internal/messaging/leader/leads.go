@@ -33,7 +33,7 @@ type Leads struct {
 // NewLeads returns the leads of a node, and makes them available to Registers.
 func NewLeads(c Config) *Leads {
 	l := &Leads{config: c, view: c.Peers.View(), files: newHistoryFiles(), byShard: make(map[uint32]*Lead)}
-	l.usage = &usageCache{view: l.view, fetch: l.askUsage}
+	l.usage = &usageCache{view: l.view, fetch: l.askSummary}
 	l.disks = &diskCache{view: l.view, fetch: l.askSpace}
 	l.reports = &reportCache{fetch: l.askReport, byGroup: map[uint32]cachedReport{}}
 	c.Registers.readLocal = l.AcceptRetained
@@ -117,14 +117,6 @@ func (l *Leads) AcceptSessions(ctx context.Context, r *shoalpb.SessionsRequest) 
 		return reply
 	}
 	return &shoalpb.SessionsReply{NotLeader: true, Leader: l.config.Peers.Hint(r.Group)}
-}
-
-// askUsage asks the leader of a shard how much of the limit for all queues it uses. It returns nil if that is not known.
-func (l *Leads) askUsage(ctx context.Context, group uint32) *uint64 {
-	if r := l.askSummary(ctx, group); r != nil {
-		return r.Queued
-	}
-	return nil
 }
 
 // askSummary returns what the leader of a shard says with every list of sessions, nil if it does not answer.

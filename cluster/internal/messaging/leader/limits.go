@@ -37,12 +37,12 @@ const (
 	// filtersIntervalMs is how often a node is told the Topic Filters of a session with a backlog.
 	filtersIntervalMs = 1000
 
-	// blockingRepeatInterval is how often a leader repeats which queues block their publishers; the list expires on nodes after half a
-	// second. blockingMinInterval is the shortest time between two changes.
-	blockingRepeatInterval = 100 * time.Millisecond
-	blockingMinInterval    = 5 * time.Millisecond
-	// stopsRepeatInterval is the same for its stops, which hold for stops.Lifetime.
+	// stopsRepeatInterval is how often a leader repeats its stops, which hold for stops.Lifetime. It does so in each
+	// progressInterval while their readers move, or while nodes of 0.9.0 need that. stopsMinInterval is the shortest time
+	// between two changes.
 	stopsRepeatInterval = time.Second
+	progressInterval    = 100 * time.Millisecond
+	stopsMinInterval    = 5 * time.Millisecond
 
 	// budgetBusyInterval is how often a shard whose queues are long asks the other shards about theirs, budgetIdleInterval how often
 	// any other shard checks its own. A burst triggers a check at once. usageMaxAge is for how long the answers serve all leads of a

@@ -33,7 +33,7 @@ func (l *Lead) purgeExpired(ctx context.Context, searchesAll bool) {
 	var clients []string
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
-		if clients = m.BlockedByExpired(now); searchesAll {
+		if clients = m.StoppedByExpired(now); searchesAll {
 			clients = append(clients, m.CrowdedByExpired(now)...)
 		}
 	})

@@ -20,6 +20,8 @@ type Memory struct {
 	Used, Budget uint64
 	// IsMoving: sessions may count in two shards now.
 	IsMoving bool
+	// Owners is what the largest owners have of Used, and OwnerBudgets what they may have. Both are nil during an upgrade.
+	Owners, OwnerBudgets []*shoalpb.OwnerEntries
 }
 
 // Borrows reports whether the shard uses so much of its part that its leader has to follow the other shards.
@@ -43,6 +45,8 @@ func (m Memory) MaxBudget(others OtherShards) uint64 {
 type OtherShards struct {
 	// Used is in the order of their numbers, and nil for one that gave no answer.
 	Used []*uint64
+	// Owners has the largest owners of each.
+	Owners [][]*shoalpb.OwnerEntries
 	// Fence is the directory's fence number at the time. It changes when sessions move between shards.
 	Fence uint64
 }
@@ -85,13 +89,17 @@ func (p *MemoryPlanner) HasMore() bool { return p.toReclaim > 0 }
 // budget already. So a lower limit, a restore and a transfer delete nothing.
 func (p *MemoryPlanner) Next(own Memory, others OtherShards) *shoalpb.Budget {
 	if !own.Borrows() {
-		if *p = (MemoryPlanner{}); own.Budget == own.Part {
+		if *p = (MemoryPlanner{}); own.Budget == own.Part && own.OwnerBudgets == nil {
 			return nil
 		}
 		return &shoalpb.Budget{}
 	}
 	// A shard borrows as it grows, so that a flood into all shards cannot take the whole limit in each.
 	budget := min(own.MaxBudget(others), max(own.Part, 2*own.Used))
+	owners := own.OwnerBudgets
+	if !own.IsMoving && others.isComplete() {
+		owners = own.budgetsOfOwners(others)
+	}
 	switch {
 	case own.IsMoving:
 		budget, others, p.toReclaim = max(budget, own.Budget), OtherShards{}, 0
@@ -103,10 +111,43 @@ func (p *MemoryPlanner) Next(own Memory, others OtherShards) *shoalpb.Budget {
 	p.before, p.toReclaim = others, min(p.toReclaim, less(own.Used, LimitFor(budget)))
 	reclaim := min(p.toReclaim, maxReclaim)
 	p.toReclaim -= reclaim
-	if reclaim == 0 && distance(budget, own.Budget) <= budget/128 {
+	if reclaim == 0 && distance(budget, own.Budget) <= budget/128 && slices.EqualFunc(owners, own.OwnerBudgets, own.isSameBudget) {
 		return nil
 	}
-	return &shoalpb.Budget{Queued: budget, Reclaim: reclaim}
+	return &shoalpb.Budget{Queued: budget, Reclaim: reclaim, Owners: owners}
+}
+
+// budgetsOfOwners applies the rule of the disks: in all shards together, an owner may have ownerFactor times what is free. Each
+// shard gets a part of what the owner may still take. One that has less than is free is far from that, and needs no budget.
+func (m Memory) budgetsOfOwners(others OtherShards) (list []*shoalpb.OwnerEntries) {
+	free := less(m.Total, m.Used)
+	for _, used := range others.known() {
+		free = less(free, used)
+	}
+	for _, o := range m.Owners {
+		owned := o.Entries
+		for _, other := range others.Owners {
+			owned += entriesOf(other, o.Owner)
+		}
+		if owned >= free {
+			growth := less(ownerFactor*free, owned) / (1 + ownerFactor)
+			part := max(uint64(float64(growth)*float64(o.Entries)/float64(owned)), growth/uint64(len(others.Used)+1))
+			list = append(list, &shoalpb.OwnerEntries{Owner: o.Owner, Entries: o.Entries + part})
+		}
+	}
+	return list
+}
+
+// isSameBudget reports whether a change is not worth a log entry. The nearer the owner is to it, the more exact it must be.
+func (m Memory) isSameBudget(a, b *shoalpb.OwnerEntries) bool {
+	return a.Owner == b.Owner && distance(a.Entries, b.Entries) <= max(less(b.Entries, entriesOf(m.Owners, b.Owner))/8, m.Part/1024)
+}
+
+func entriesOf(list []*shoalpb.OwnerEntries, owner uint64) uint64 {
+	if i := slices.IndexFunc(list, func(o *shoalpb.OwnerEntries) bool { return o.Owner == owner }); i >= 0 {
+		return list[i].Entries
+	}
+	return 0
 }
 
 // fairShare returns a shard's share of total. Others that use less than an equal part keep what they have, and the rest

@@ -58,8 +58,8 @@ type Effects struct {
 	// Stranded: the backlog of a member that is away or overloaded has grown, see
 	// Machine.MemberBacklogs.
 	Stranded bool
-	// BlockingMoved: Machine.Blocking may return other sessions than before.
-	BlockingMoved bool
+	// StopsMoved: Machine.Stops may return others than before.
+	StopsMoved bool
 	// BudgetLow: the queues use more than three quarters of the shard's budget.
 	BudgetLow bool
 	// DiskBudgetLow: queues or histories take more of the disks, so the leader should look at their room.
@@ -184,7 +184,7 @@ func (e *Effects) Reset() {
 	e.Lost, e.Stored, e.TellStored = truncate(e.Lost), truncate(e.Stored), false
 	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
-	e.BlockingMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
+	e.StopsMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
 	e.HistoryGrew, e.Reading = false, truncate(e.Reading)
 }
 

@@ -15,9 +15,7 @@ import (
 type hints struct {
 	// replayReady has the sessions whose queue has room for a page of a replay.
 	replayReady map[*session]struct{}
-	// blocking has the clients whose queue blocked publishers when it last changed.
-	blocking map[string]struct{}
-	// stopping is the same for stops. inherited has the clients whose queues have QUEUE_POLICY_INHERITED.
+	// stopping has the clients whose queue stopped publishers when it last changed. inherited has those with QUEUE_POLICY_INHERITED.
 	stopping, inherited map[string]struct{}
 	// tenantQueues has the sessions of tenants whose queues are not empty.
 	tenantQueues map[*session]struct{}
@@ -41,7 +39,7 @@ type backlogShares map[string]bool
 
 func newHints() hints {
 	return hints{
-		replayReady: map[*session]struct{}{}, blocking: map[string]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
+		replayReady: map[*session]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
 		shareBacklogs: map[*session]backlogShares{}, shareEntries: map[*session]shareEntries{}, tenantQueues: map[*session]struct{}{},
 	}
 }
@@ -76,7 +74,6 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	}
 	m.updateBarred(s) // no hint: it follows from the session alone
 	m.updateReplayReady(s)
-	m.updateBlocking(s)
 	m.updateStopping(s)
 	m.updateTenantQueues(s)
 	if x.Renewed {
@@ -114,21 +111,6 @@ func (m *machine) updateReplayReady(s *session) {
 	m.hints.replayReady[s] = struct{}{}
 	if m.eff != nil {
 		m.eff.ReplayMoved = true
-	}
-}
-
-func (m *machine) updateBlocking(s *session) {
-	_, was := m.hints.blocking[s.client]
-	is := s.queue.Blocks() && m.queues.IsBlocking(m.handle(s))
-	if is {
-		m.hints.blocking[s.client] = struct{}{}
-	} else if was {
-		delete(m.hints.blocking, s.client)
-	}
-	// Since its last change, a queue may have got room from others, and the leader may have freed its publishers. Only one
-	// with a tail is looked at in each entry.
-	if m.eff != nil && (is != was || is && !s.queue.HasTail()) {
-		m.eff.BlockingMoved = true
 	}
 }
 

@@ -17,19 +17,19 @@ type hinted struct {
 	hints
 	conns  map[*session]uint64
 	queued map[*session]int
-	// blocked has the clients of Blocking.
+	// blocked has the clients of the stops.
 	blocked map[string]bool
 }
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
-		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.blocking), nil, nil, nil, maps.Clone(m.hints.shareBacklogs), nil},
+		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.stopping), nil, nil, maps.Clone(m.hints.shareBacklogs), nil},
 		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {
 		h.conns[s], h.queued[s] = m.Conn(s.client), s.queue.Len()
 	}
-	for _, x := range m.Blocking() {
+	for _, x := range stopsOf(m) {
 		h.blocked[x.Client] = true
 	}
 	return h
@@ -39,17 +39,17 @@ func noteHints(m *Machine) hinted {
 // for each one that is new.
 func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 	t.Helper()
-	if !maps.Equal(before.blocking, m.hints.blocking) && !eff.BlockingMoved {
-		t.Fatal("the leader is not told that", m.hints.blocking, "block now")
+	if !maps.Equal(before.stopping, m.hints.stopping) && !eff.StopsMoved {
+		t.Fatal("the leader is not told that", m.hints.stopping, "block now")
 	}
-	for _, x := range m.Blocking() {
-		if s := m.sessions.byClient[x.Client]; !before.blocked[x.Client] && s.queue.Len() > before.queued[s] && !s.queue.HasTail() && !eff.BlockingMoved {
+	for _, x := range stopsOf(m) {
+		if s := m.sessions.byClient[x.Client]; !before.blocked[x.Client] && s.queue.Len() > before.queued[s] && !eff.StopsMoved {
 			t.Fatal("the leader is not told that", x.Client, "blocks again")
 		}
 	}
 	checkIndexes(t, m)
-	for client := range m.hints.blocking {
-		if s := m.sessions.byClient[client]; s == nil || s.queue.Len() == 0 || !s.queue.Blocks() {
+	for client := range m.hints.stopping {
+		if s := m.sessions.byClient[client]; s == nil || s.queue.Len() == 0 {
 			t.Fatal(client, "cannot block, and is noted")
 		}
 	}
@@ -65,13 +65,13 @@ func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 	}
 }
 
-// checkBlocking: what other queues hold counts only when the queue itself changes, or has a tail.
+// checkBlocking: what other queues hold counts only when the queue itself changes.
 func checkBlocking(m *Machine, s *session, before hinted) string {
 	h := m.handle(s)
-	_, noted := m.hints.blocking[s.client]
+	_, noted := m.hints.stopping[s.client]
 	l := m.queues.Limits(h)
-	isKnown := h.Len() != before.queued[s] || h.HasTail() || h.Len() >= l.Messages || h.Bytes() >= l.Bytes
-	if isKnown && noted != m.queues.IsBlocking(h) {
+	isKnown := h.Len() != before.queued[s] || h.Blocks() && (h.Len() >= l.Messages || h.Bytes() >= l.Bytes)
+	if limit, _ := m.stopOf(s); isKnown && noted != (limit != "") {
 		return fmt.Sprint("is wrongly noted as blocking: ", noted)
 	}
 	return ""
@@ -133,7 +133,7 @@ func TestBlockingIsKnownAtOnce(t *testing.T) {
 	f.publish("t", 10)
 	expect := func(when string, want int) {
 		t.Helper()
-		if got := f.m.Blocking(); len(got) != want {
+		if got := stopsOf(f.m); len(got) != want {
 			t.Errorf("%s: %v block", when, got)
 		}
 	}
@@ -149,10 +149,10 @@ func TestBlockingIsKnownAtOnce(t *testing.T) {
 func TestBlockingAgainWakesTheLeader(t *testing.T) {
 	f := newSpillFixture(t, Limits{Queued: 1000}, 0)
 	f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK})
-	for len(f.m.Blocking()) == 0 {
+	for len(stopsOf(f.m)) == 0 {
 		f.publish("t", 1)
 	}
-	if f.propose(&shoalpb.Proposal{Budget: &shoalpb.Budget{Queued: 1020}}); len(f.m.Blocking()) > 0 {
+	if f.propose(&shoalpb.Proposal{Budget: &shoalpb.Budget{Queued: 1020}}); len(stopsOf(f.m)) > 0 {
 		t.Fatal("the queue blocks with a larger budget")
 	}
 	burst := &shoalpb.Batch{Node: "P", Boot: 1, Target: 1, TargetLife: 1, First: 1}
@@ -160,8 +160,8 @@ func TestBlockingAgainWakesTheLeader(t *testing.T) {
 		burst.Commands = append(burst.Commands, f.next("t"))
 	}
 	f.eff = &Effects{}
-	if f.propose(&shoalpb.Proposal{Batch: burst}); len(f.m.Blocking()) != 1 || !f.eff.BlockingMoved {
-		t.Errorf("%v block, and the leader is told: %t", f.m.Blocking(), f.eff.BlockingMoved)
+	if f.propose(&shoalpb.Proposal{Batch: burst}); len(stopsOf(f.m)) != 1 || !f.eff.StopsMoved {
+		t.Errorf("%v block, and the leader is told: %t", stopsOf(f.m), f.eff.StopsMoved)
 	}
 }
 

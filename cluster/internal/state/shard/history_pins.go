@@ -230,7 +230,7 @@ func (m *machine) noteShortHistories() {
 	for _, h := range m.histories.list {
 		limit, _ := m.shortageOf(h)
 		if h.pin.isShort != (limit != "") && m.eff != nil {
-			m.eff.BlockingMoved = true
+			m.eff.StopsMoved = true
 		}
 		h.pin.isShort = limit != ""
 	}

@@ -200,9 +200,9 @@ func (m *machine) surveyQueue(active *indexedQueue, now uint64, v Survey) {
 
 // mayBeIdle reports whether only a change of s can make its queue worth a warning of its own.
 func (m *machine) mayBeIdle(s *session) bool {
-	_, isBlocking := m.hints.blocking[s.client]
+	_, isStopping := m.hints.stopping[s.client]
 	q := &s.queue
-	return s.owner == nil && m.roleOf(s) == backlog.Client && !isBlocking && !q.HasTail() && len(s.readers()) == 0 &&
+	return s.owner == nil && m.roleOf(s) == backlog.Client && !(isStopping && q.Blocks()) && !q.HasTail() && len(s.readers()) == 0 &&
 		q.Len() < manyMessages && q.Bytes() <= math.MaxInt32
 }
 

@@ -112,13 +112,11 @@ func (m *machine) OutdatedRules(version uint64, mayHaveChanged func(*shoalpb.Rec
 // RulesVersion returns the version of the access rules that the shard takes to be in force, 0 for none.
 func (m *machine) RulesVersion() uint64 { return m.queues.RulesVersion() }
 
-// BlockedByExpired returns the clients whose queues make publishers wait, and have expired messages at the time now.
-func (m *machine) BlockedByExpired(now uint64) (clients []string) {
-	for _, hinted := range []map[string]struct{}{m.hints.blocking, m.hints.stopping} {
-		for client := range hinted {
-			if s := m.sessions.byClient[client]; s != nil && m.handle(s).HasExpired(now, math.MaxInt) {
-				clients = append(clients, client)
-			}
+// StoppedByExpired returns the clients whose queues make publishers wait, and have expired messages at the time now.
+func (m *machine) StoppedByExpired(now uint64) (clients []string) {
+	for client := range m.hints.stopping {
+		if s := m.sessions.byClient[client]; s != nil && m.handle(s).HasExpired(now, math.MaxInt) {
+			clients = append(clients, client)
 		}
 	}
 	return clients

@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"maps"
-	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
@@ -84,77 +82,12 @@ func (m *machine) Backlog(client string, conn, seq uint64, filters bool) *shoalp
 // minBacklog is the shortest backlog that Backlog reports.
 const minBacklog = 16
 
-// blockingBytes bounds what Blocking returns.
-const blockingBytes = 256 << 10
-
-// Blocking returns the sessions for which publishers have to wait, with the Topic Filters that fill their queues. Each
-// filter is named once.
-func (m *machine) Blocking() (list []*shoalpb.Starved) {
-	size, named := 0, map[string]bool{}
-	for _, client := range slices.Sorted(maps.Keys(m.hints.blocking)) {
-		s := m.sessions.byClient[client]
-		if s == nil || !m.queues.IsBlocking(m.handle(s)) {
-			continue
-		}
-		one := &shoalpb.Starved{Client: client, Blocks: true, Rules: m.fillingRules(s)}
-		for _, name := range m.fillingFilters(s) {
-			if !named[name] {
-				named[name], one.Filters = len(one.Rules) == 0, append(one.Filters, name)
-			}
-		}
-		if len(one.Filters) > 0 || s.attached() { // a connected client may be a publisher, too
-			list = append(list, one)
-			size += one.SizeVT()
-		}
-		if size > blockingBytes {
-			break
-		}
-	}
-	return list
-}
-
-// BlockingClients returns the clients of all sessions for which publishers have to wait, in no order. Blocking leaves out those
-// whose filters another one has too.
-func (m *machine) BlockingClients() (clients []string) {
-	for client := range m.hints.blocking {
-		if s := m.sessions.byClient[client]; s != nil && m.queues.IsBlocking(m.handle(s)) && (s.attached() || len(m.fillingFilters(s)) > 0) {
-			clients = append(clients, client)
-		}
-	}
-	for client := range m.hints.stopping {
-		if limit, isOwn := m.stopOf(m.sessions.byClient[client]); limit != "" && !isOwn {
-			clients = append(clients, client)
-		}
-	}
-	return clients
-}
-
-// fillingFilters returns the Topic Filters whose messages may end in the queue of s. For a leftover session, these are the groups
-// of its oldest message and of its tail.
-func (m *machine) fillingFilters(s *session) (names []string) {
-	for _, sub := range s.subs {
-		if sub.options.qos() > 0 && !m.yields(sub) {
-			names = append(names, sub.filter.name)
-		}
-	}
-	if m.roleOf(s) != backlog.Leftover {
-		return names
-	}
-	if _, r := s.queue.Next(0, true); r != nil {
-		names = append(names, r.From.ShareName())
-	}
-	for _, mark := range s.queue.TailShares() {
-		if mark.Share != "" {
-			names = append(names, mark.Share)
-		}
-	}
-	return names
-}
-
 // QueueUsage says how much of the limit for all queues a shard uses, in entries.
 type QueueUsage struct {
 	// Used is what the queues are charged for, minus the debt. Budget is what they may have.
 	Used, Budget uint64
+	// OwnerBudgets are those of the last shoalpb.Budget. They are read only.
+	OwnerBudgets []*shoalpb.OwnerEntries
 	// Moving: a transfer or the load of a backup is under way, so sessions may count in two shards.
 	Moving bool
 }
@@ -165,5 +98,5 @@ func (u QueueUsage) Left(budget uint64) uint64 { return quota.Free(backlog.Usabl
 // QueueUsage returns how much of the limit for all queues the shard uses.
 func (m *machine) QueueUsage() QueueUsage {
 	used, budget := m.queues.Usage()
-	return QueueUsage{Used: used, Budget: budget, Moving: m.queues.IsFrozen()}
+	return QueueUsage{Used: used, Budget: budget, OwnerBudgets: m.queues.OwnerBudgets(), Moving: m.queues.IsFrozen()}
 }

@@ -17,7 +17,7 @@ var (
 
 // wakeUps are the effects that only make the leader read its hints again. A release may have more or fewer of them.
 // checkHints checks that none is missing.
-var wakeUps = []string{"ReplayMoved", "Replayed", "Stranded", "BlockingMoved", "Reading"}
+var wakeUps = []string{"ReplayMoved", "Replayed", "Stranded", "StopsMoved", "Reading"}
 
 // extendedLater are the effects that a release has in fewer cases than its successors. The recordings of these cover
 // them, in all formats.

@@ -102,7 +102,7 @@ func TestQueuesStopAtTheirRoom(t *testing.T) {
 				f.room(limits)
 				f.restart()
 				rejected := f.publish("t", 500)
-				kept, blocks := f.queued("app"), len(f.m.Blocking()) > 0
+				kept, blocks := f.queued("app"), len(stopsOf(f.m)) > 0
 				keeps := policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT || policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 				if (kept == 500) != keeps || kept < 10 || blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) ||
 					(rejected > 0) != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT) {

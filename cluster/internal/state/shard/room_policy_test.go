@@ -68,8 +68,8 @@ func TestMovesIgnoreSharedLimits(t *testing.T) {
 	})
 }
 
-// TestLeftoverKeepsPolicyAndOwner: it takes all that an ended session leaves. Then it loses them, or holds back the group's
-// publishers, as that session would have.
+// TestLeftoverKeepsPolicyAndOwner: it takes all that an ended session leaves. Then it loses them as that session would have. It
+// stops nobody, because it gets no new messages.
 func TestLeftoverKeepsPolicyAndOwner(t *testing.T) {
 	eachShortage(t, 400, func(t *testing.T, f *spillFixture, policy shoalpb.QueuePolicy) {
 		leftover := sharemove.Keeper(&shoalpb.Pick{Share: jobShare})
@@ -82,8 +82,7 @@ func TestLeftoverKeepsPolicyAndOwner(t *testing.T) {
 		if h := holdingsOf(f.m)[0]; f.queued(leftover) != 400 || h.User != 7 || h.Records == 0 {
 			t.Fatalf("it has %d messages: %+v", f.queued(leftover), h)
 		}
-		list := f.m.Blocking()
-		if waits := len(list) == 1 && slices.Equal(list[0].Filters, []string{jobShare}); waits != (policy == policyBlock) {
+		if list := stopsOf(f.m); len(list) > 0 {
 			t.Errorf("publishers wait for %v", list)
 		}
 		if f.room(&shoalpb.Room{Evictions: bytesOf(leftover, 1000)}); (f.queued(leftover) < 400) != (policy == policyDropOldest) {
@@ -101,11 +100,11 @@ func TestOwnerQuotaStopsItsQueues(t *testing.T) {
 		}
 		f.room(&shoalpb.Room{Owners: []*shoalpb.OwnerBytes{{Owner: 1, Bytes: 500}}, Queues: bytesOf("listed", 1<<30), Limit: 1 << 31})
 		f.restart()
-		if f.publish("listed", 200); f.publish("other", 200) > 0 || f.queued("listed") != 200 || f.queued("other") != 200 || len(f.m.Blocking()) > 0 {
+		if f.publish("listed", 200); f.publish("other", 200) > 0 || f.queued("listed") != 200 || f.queued("other") != 200 || len(stopsOf(f.m)) > 0 {
 			t.Errorf("%v: %d and %d are queued", policy, f.queued("listed"), f.queued("other"))
 		}
 		f.publish("short", 200)
-		if stops := f.queued("short") < 100 || len(f.m.Blocking()) > 0; stops == (policy == policyDropOldest) {
+		if stops := f.queued("short") < 100 || len(stopsOf(f.m)) > 0; stops == (policy == policyDropOldest) {
 			t.Errorf("%v: %d are queued", policy, f.queued("short"))
 		}
 	}
@@ -119,12 +118,12 @@ func TestOwnerLeavesMemory(t *testing.T) {
 			f := newRoomFixture(t, Limits{Queued: limit, QueuedCountsTails: true, HeadMessages: head})
 			f.away("forgotten", "f", 1, &shoalpb.QueueLimits{Policy: policy})
 			f.away("app", "t", 2, &shoalpb.QueueLimits{Policy: policy})
-			for f.last < limit && len(f.m.Blocking()) == 0 {
+			for f.last < limit && len(stopsOf(f.m)) == 0 {
 				f.publish("f", 10)
 			}
-			had, waiting := f.queued("forgotten"), len(f.m.Blocking())
-			if f.publish("t", limit/6); had < limit*11/20 || f.queued("app") != limit/6 || len(f.m.Blocking()) != waiting {
-				t.Errorf("%v, head %d: the queues get %d and %d messages; publishers wait for %v", policy, head, had, f.queued("app"), f.m.Blocking())
+			had, waiting := f.queued("forgotten"), len(stopsOf(f.m))
+			if f.publish("t", limit/6); had < limit*11/20 || f.queued("app") != limit/6 || len(stopsOf(f.m)) != waiting {
+				t.Errorf("%v, head %d: the queues get %d and %d messages; publishers wait for %v", policy, head, had, f.queued("app"), stopsOf(f.m))
 			}
 		}
 	}
@@ -138,7 +137,7 @@ func TestBlockTakesWhatIsInTransit(t *testing.T) {
 			f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: policyBlock})
 			f.publish("t", 10)
 			useUp(f)
-			if f.publish("t", 1000) > 0 || f.queued("app") != f.last || len(f.m.Blocking()) == 0 {
+			if f.publish("t", 1000) > 0 || f.queued("app") != f.last || len(stopsOf(f.m)) == 0 {
 				t.Errorf("%s, head %d: %d of %d are queued", name, head, f.queued("app"), f.last)
 			}
 			if name != "memory" || testing.Short() {

@@ -44,7 +44,7 @@ func TestDeniedMessagesChangeNothingForAllowedOnes(t *testing.T) {
 				flooded.restart()
 			}
 			plain.refill()
-			if flooded.refill(); len(flooded.m.Blocking()) != len(plain.m.Blocking()) {
+			if flooded.refill(); len(stopsOf(flooded.m)) != len(stopsOf(plain.m)) {
 				rt.Fatal("denied messages decide whether publishers wait")
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -18,16 +19,19 @@ const (
 	stopsBytes = 256 << 10
 	// stuckMs is after how long an overfull shard no longer expects a connected client to empty its queue.
 	stuckMs = 30_000
+	// maxReaders is of how many connected clients a shard reports the progress. Their stops keep all their filters.
+	maxReaders = 64
 )
 
 // Stops are those of a shard at one moment.
 type Stops struct {
 	List []*shoalpb.Stop
-	// IsCut is that of shoalpb.Slowdown.
-	IsCut bool
+	// IsCut and Progress are those of shoalpb.Slowdown.
+	IsCut    bool
+	Progress []*shoalpb.ReaderProgress
 	// HasOwn: some user has taken so much that it would be stopped first, if there were others.
 	HasOwn bool
-	// Queues has all that stop somebody. List leaves out those whose filters another one has.
+	// Queues has all that stop somebody at a shared limit. List leaves out those whose filters another one has.
 	Queues []StoppingQueue
 }
 
@@ -63,16 +67,11 @@ func (m *machine) stopOf(s *session) (limit shoalpb.Limit, isOwn bool) {
 	if h.Role != backlog.Client && h.Role != backlog.Connector { // the others have no publishers
 		return "", false
 	}
-	if h.IsAuto() {
-		if limit = m.queues.Shortage(h); limit != "" {
-			return limit, false
-		}
+	if limit = m.queues.StopLimit(h); limit != "" {
+		return limit, false
 	}
-	switch {
-	case len(m.tenantQuotas) > 0 && m.tenantQuotas[m.payerOf(s).User].GetIsBacklogFull() && !h.KeepsUp():
+	if len(m.tenantQuotas) > 0 && m.tenantQuotas[m.payerOf(s).User].GetIsBacklogFull() && !h.KeepsUp() {
 		return shoalpb.LimitTenant, true
-	case !h.IsAuto():
-		return "", false
 	}
 	return m.queues.OwnShortage(h), true
 }
@@ -92,7 +91,7 @@ func (m *machine) updateStopping(s *session) {
 		delete(m.hints.stopping, s.client)
 	}
 	if m.eff != nil && (was || limit != "") {
-		m.eff.BlockingMoved = true
+		m.eff.StopsMoved = true
 	}
 }
 
@@ -102,7 +101,7 @@ func (m *machine) Inherited() iter.Seq[string] { return maps.Keys(m.hints.inheri
 // noteRoomMoved must follow a change of the limits that queues share.
 func (m *machine) noteRoomMoved() {
 	if m.eff != nil && len(m.hints.stopping) > 0 {
-		m.eff.BlockingMoved = true
+		m.eff.StopsMoved = true
 	}
 }
 
@@ -129,7 +128,7 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 				q.Filters = append(q.Filters, sub.filter.name)
 			}
 		}
-		if len(q.Filters) > 0 {
+		if len(q.Filters) > 0 && !limit.IsOwn() {
 			x.Queues = append(x.Queues, q)
 		}
 		if list.bytes > stopsBytes {
@@ -137,15 +136,25 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 			continue
 		}
 		isStuck := isOverfull && s.stillSince != 0 && now > uint64(s.stillSince)*1000+stuckMs
-		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: m.fillingRules(s)}
+		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: m.fillingRules(s), Blocks: s.queue.Blocks()}
 		if isOwn {
 			stop.Payer = m.payerOf(s).User
 		}
 		list.add(s, stop)
 	}
 	list.addTenants(ofTenants) // last, because they must not take the place of the others
-	x.List = list.stops
+	x.List, x.Progress = list.stops, list.progress
 	return x
+}
+
+// StoppingClients returns the clients whose queues stop all their publishers, in no order.
+func (m *machine) StoppingClients() (clients []string) {
+	for client := range m.hints.stopping {
+		if limit, isOwn := m.stopOf(m.sessions.byClient[client]); limit != "" && !isOwn {
+			clients = append(clients, client)
+		}
+	}
+	return clients
 }
 
 // fillingRules returns shoalpb.Stop.Rules for s.
@@ -162,11 +171,12 @@ func (m *machine) fillingRules(s *session) (rules []*shoalpb.ReceiveRule) {
 
 // stopList collects stops, and leaves out the filters that an equal stop has. A fleet shares most of its filters.
 type stopList struct {
-	m      *machine
-	stops  []*shoalpb.Stop
-	bytes  int
-	named  map[namedFilter]bool
-	shares map[string]bool // results of isShareStopped
+	m        *machine
+	stops    []*shoalpb.Stop
+	progress []*shoalpb.ReaderProgress
+	bytes    int
+	named    map[namedFilter]bool
+	shares   map[string]bool // results of isShareStopped
 }
 
 type namedFilter struct {
@@ -177,11 +187,15 @@ type namedFilter struct {
 
 // add gives stop the filters of s, and lists it.
 func (l *stopList) add(s *session, stop *shoalpb.Stop) {
-	noLocal := &shoalpb.Stop{Client: stop.Client, Limit: stop.Limit, IsRead: stop.IsRead, Rules: stop.Rules, Payer: stop.Payer, NoLocal: true}
+	noLocal := &shoalpb.Stop{Client: stop.Client, Limit: stop.Limit, IsRead: stop.IsRead, Rules: stop.Rules, Payer: stop.Payer, Blocks: stop.Blocks, NoLocal: true}
+	isWatched := stop.IsRead && len(l.progress) < maxReaders && l.m.roleOf(s) == backlog.Client
+	if isWatched {
+		l.progress = append(l.progress, &shoalpb.ReaderProgress{Client: s.client, Finished: s.queue.Finished()})
+	}
 	for _, sub := range s.subs {
 		name := sub.filter.name
 		switch key := (namedFilter{name, stop.Payer, stop.IsRead}); {
-		case l.named[key], !l.fills(sub, stop.Payer != 0):
+		case l.named[key] && !isWatched, !l.fills(sub, stop.Payer != 0):
 		case sub.options&optNoLocal != 0:
 			noLocal.Filters = append(noLocal.Filters, name)
 		default:
@@ -198,7 +212,7 @@ func (l *stopList) add(s *session, stop *shoalpb.Stop) {
 
 // fills reports whether the publishers of a subscription have to stop if its queue is full.
 func (l *stopList) fills(sub *subscription, isOwn bool) bool {
-	return sub.options.qos() > 0 && (!isShared(sub.filter.name) || l.isShareStopped(sub.filter.name, isOwn))
+	return sub.options.qos() > 0 && !l.m.yields(sub) && (!isShared(sub.filter.name) || l.isShareStopped(sub.filter.name, isOwn))
 }
 
 // isShareStopped reports whether no member in this shard has room. With isOwn, a stop for its own user counts.
@@ -257,4 +271,14 @@ func (m *machine) Payers() (users []uint64) {
 		}
 	}
 	return users
+}
+
+// LargestOwners returns the users and tenants whose queues have more than a sixteenth of all entries.
+func (m *machine) LargestOwners() (list []*shoalpb.OwnerEntries) {
+	for user := range m.quotas.Users {
+		if entries := m.quotas.Of(quota.Key{User: user}).Entries(); entries > m.quotas.Total().Entries()/16 {
+			list = append(list, &shoalpb.OwnerEntries{Owner: user, Entries: entries})
+		}
+	}
+	return list
 }

@@ -7,6 +7,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+func stopsOf(m *Machine) []*shoalpb.Stop { return m.Stops(false, m.Clock()).List }
+
 // overfullFleet returns a shard with the default policy, whose offline devices have got broadcasts until it has refused one.
 func overfullFleet(t *testing.T) (f *fixture, queued int) {
 	f = limitedTo(t, 1000)

@@ -113,7 +113,7 @@ func TestPoliciesAtTheDiskBudget(t *testing.T) {
 			f.eff = &Effects{}
 			f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: policy})
 			rejected, most := 0, uint64(0)
-			for f.last < count && len(f.m.Blocking()) == 0 {
+			for f.last < count && len(stopsOf(f.m)) == 0 {
 				rejected += f.publish("t", 1)
 				most = max(most, f.m.DiskUsage().Used)
 			}
@@ -133,7 +133,7 @@ func TestPoliciesAtTheDiskBudget(t *testing.T) {
 			if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
 				first += lost
 			}
-			if f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 10 * budget}}); len(f.m.Blocking()) > 0 {
+			if f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 10 * budget}}); len(stopsOf(f.m)) > 0 {
 				t.Error("publishers wait although the budget has grown")
 			}
 			f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{}})
@@ -187,7 +187,7 @@ func TestLargeReservedMessagesDoNotFillTheDisk(t *testing.T) {
 		if over := f.queued("app") - backlog.MaxReservedBytes/size; over < 0 || over > 5 {
 			t.Errorf("%v: the queue has %d messages beyond its reserve", policy, over)
 		}
-		if blocks := len(f.m.Blocking()) > 0; blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) {
+		if blocks := len(stopsOf(f.m)) > 0; blocks != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) {
 			t.Errorf("%v: publishers wait: %t", policy, blocks)
 		}
 	}

@@ -1,5 +1,5 @@
 // Package stops carries backpressure from full queues to publishers. A stop is a notice that a queue has no room, with
-// the topics that fill it. The leader of each shard sends its stops to all nodes.
+// the topics that fill it. The leader of each shard sends its stops to all nodes, and so does each node for its transient sessions.
 //
 // Package link looks a new message up here before it sends it anywhere, and delays or refuses the message if a stop
 // matches. So no subscriber gets a message whose publisher was refused. Stops are hints: they are in no log, and a
@@ -7,6 +7,7 @@
 package stops
 
 import (
+	"iter"
 	"maps"
 	"strings"
 	"time"
@@ -16,18 +17,24 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Lifetime is how long the stops of a shard hold unless its leader repeats them. It outlasts an election.
+// Lifetime is how long stops hold unless their source repeats them. It outlasts an election.
 const Lifetime = 4 * time.Second
 
-// Table has the stops of all shards that have any, by shard. It is immutable.
-type Table map[uint32]*List
+// Source has queues: a shard, or else a node.
+type Source struct {
+	Group uint32
+	Node  string
+}
 
-// With returns a table in which a shard has another list, which may be nil. An empty table is nil.
-func (t Table) With(group uint32, l *List) Table {
+// Table has the stops of all sources that have any. It is immutable.
+type Table map[Source]*List
+
+// With returns a table in which a source has another list, which may be nil. An empty table is nil.
+func (t Table) With(from Source, l *List) Table {
 	next := make(Table, len(t)+1)
 	maps.Copy(next, t)
-	if next[group] = l; l == nil {
-		delete(next, group)
+	if next[from] = l; l == nil {
+		delete(next, from)
 	}
 	if len(next) == 0 {
 		return nil
@@ -35,7 +42,7 @@ func (t Table) With(group uint32, l *List) Table {
 	return next
 }
 
-// List has the stops of one shard. It is immutable.
+// List has the stops of one source. It is immutable.
 type List struct {
 	filters topic.Trie[[]*shoalpb.Stop]
 	shares  map[string][]*shoalpb.Stop
@@ -82,50 +89,61 @@ type Publish struct {
 	Message *shoalpb.Message
 	// Payer is that of its publisher, 0 if it has none.
 	Payer uint64
-	// HasCredit: it passes the stops of queues that are read.
-	HasCredit bool
 	// TakesOutbox: it is acknowledged before its targets have it, so they cannot refuse it.
 	TakesOutbox bool
 }
 
-// Find returns a stop for a message to these shards, or nil.
-func (t Table) Find(p Publish, targets []directory.ShardTarget) *shoalpb.Stop {
-	for i := range targets {
-		if l := t[targets[i].Group]; l != nil {
-			if stop := l.find(p, &targets[i]); stop != nil {
-				return stop
+// Matching visits the stops for a message to these targets.
+func (t Table) Matching(p Publish, to *directory.Targets) iter.Seq[*shoalpb.Stop] {
+	return func(yield func(*shoalpb.Stop) bool) {
+		visit := func(stop *shoalpb.Stop) bool { return !p.isBoundBy(stop) || yield(stop) }
+		for _, target := range to.Shards {
+			l := t[Source{Group: target.Group}]
+			if l == nil {
+				continue
+			}
+			if l.unlisted != nil && p.TakesOutbox && target.QoS > 0 && !visit(l.unlisted) || !l.match(p.Message.Topic, target.Picks, visit) {
+				return
 			}
 		}
+		for _, target := range to.Nodes {
+			if l := t[Source{Node: target.Node}]; l != nil && !l.match(p.Message.Topic, target.Picks, visit) {
+				return
+			}
+		}
+	}
+}
+
+// Find returns the first stop of Matching, or nil.
+func (t Table) Find(p Publish, to *directory.Targets) *shoalpb.Stop {
+	for stop := range t.Matching(p, to) {
+		return stop
 	}
 	return nil
 }
 
-func (l *List) find(p Publish, target *directory.ShardTarget) (found *shoalpb.Stop) {
-	if l.unlisted != nil && p.TakesOutbox && target.QoS > 0 && p.isBoundBy(l.unlisted) {
-		return l.unlisted
-	}
-	for _, pick := range target.Picks {
+// match returns false as soon as visit does.
+func (l *List) match(name string, picks []*shoalpb.Pick, visit func(*shoalpb.Stop) bool) (more bool) {
+	for _, pick := range picks {
 		for _, stop := range l.shares[pick.Share] {
-			if p.isBoundBy(stop) {
-				return stop
+			if !visit(stop) {
+				return false
 			}
 		}
 	}
-	l.filters.Match(p.Message.Topic, func(list []*shoalpb.Stop) bool {
-		for _, stop := range list {
-			if p.isBoundBy(stop) && fills(stop.Rules, p.Message.Topic) {
-				found = stop
-				break
-			}
+	more = true
+	l.filters.Match(name, func(list []*shoalpb.Stop) bool {
+		for i := 0; more && i < len(list); i++ {
+			more = !fills(list[i].Rules, name) || visit(list[i])
 		}
-		return found == nil
+		return more
 	})
-	return found
+	return more
 }
 
 func (p Publish) isBoundBy(s *shoalpb.Stop) bool {
-	isExempt := p.HasCredit && s.IsRead || s.NoLocal && s.Client == p.Message.Publisher
-	return !isExempt && (s.Payer == 0 || s.Payer == p.Payer)
+	isOwnMessage := s.NoLocal && s.Client == p.Message.Publisher
+	return !isOwnMessage && (s.Payer == 0 || s.Payer == p.Payer)
 }
 
 func fills(rules []*shoalpb.ReceiveRule, name string) bool {

@@ -44,6 +44,7 @@ type ClientLimits struct {
 	PublishBytesRate  Size     `yaml:"publish-bytes-rate,omitempty" doc:"bytes of topics and payloads published per second"`
 	RequestRate       float64  `yaml:"request-rate,omitempty" doc:"SUBSCRIBE, UNSUBSCRIBE and PINGREQ packets per second"`
 	OnExcess          string   `yaml:"on-excess,omitempty" doc:"beyond these rates: pause (do not read from the client for a while, the default) or disconnect"`
+	WhenStopped       string   `yaml:"when-stopped,omitempty" doc:"if there is no room for a message of the client: wait (the default), or refuse it with 0x97, which needs MQTT 5"`
 	MaxPacketBytes    Size     `yaml:"max-packet-bytes,omitempty" doc:"maximum size of a packet; 1MiB if missing"`
 	MaxPayloadBytes   Size     `yaml:"max-payload-bytes,omitempty" doc:"maximum size of a payload; a larger message is refused, and the connection stays"`
 	MaxInFlight       uint16   `yaml:"max-in-flight,omitempty" doc:"maximum unacknowledged messages to the client; if missing, 128 at first and then as many as it needs and allows"`
@@ -96,11 +97,13 @@ type AddressBan struct {
 	Exempt []Network `yaml:"exempt,omitempty" doc:"addresses and ranges that are never banned"`
 }
 
-// check reports invalid values, and normalizes the spelling of on-excess and queue-overflow.
+// check reports invalid values, and normalizes the spelling of on-excess, when-stopped and queue-overflow.
 func (l *ClientLimits) check(at position) error {
 	switch {
 	case l.OnExcess != "" && normalizeChoice(&l.OnExcess, "pause", "disconnect") != nil:
 		return at.key("on-excess").errorf("%q: want pause or disconnect", l.OnExcess)
+	case l.WhenStopped != "" && normalizeChoice(&l.WhenStopped, "wait", "refuse") != nil:
+		return at.key("when-stopped").errorf("%q: want wait or refuse", l.WhenStopped)
 	case l.MaxSessionExpiry != 0 && l.MaxSessionExpiry < Duration(time.Second):
 		return at.key("max-session-expiry").errorf("want 1s at least")
 	case l.MaxKeepAlive != 0 && l.MaxKeepAlive < Duration(time.Second): // clients would be told 0, which means none

@@ -31,6 +31,7 @@ var clientCases = []sectionCase{
 	{key: "publish-rate", value: "2.5", bad: "-1", want: belowZero},
 	{key: "publish-bytes-rate", value: "64KiB", bad: "fast", want: `"fast": ` + wantSize},
 	{key: "request-rate", value: "10", bad: "often", want: `"often": want a number`},
+	{key: "when-stopped", value: "refuse", bad: "drop", want: `"drop": want wait or refuse`},
 	{key: "on-excess", value: "disconnect", bad: "explode", want: `"explode": want pause or disconnect`},
 	{key: "queue-overflow", value: "auto", bad: "wait", want: `"wait": want auto, drop-oldest, drop-new, reject or block`},
 	{key: "max-packet-bytes", value: "1MiB", bad: "1GiB", want: "want 268435460 at most, the largest packet of MQTT"},

@@ -21,6 +21,8 @@ type Definitions struct {
 	CutOffs users.CutOffsFunc
 	// Config returns the configuration whose limits this node gives to new connections.
 	Config func() *config.Config
+	// IsUpgraded reports whether all nodes know when-stopped.
+	IsUpgraded func() bool
 }
 
 // Plan implements plan.Kind.
@@ -45,7 +47,8 @@ func (k Definitions) Export(ctx context.Context, into *types.Definitions, select
 // planner makes the plan of the limits for one state of the users.
 type planner struct {
 	*plan.Draft
-	all *directory.Users
+	all        *directory.Users
+	isUpgraded func() bool
 
 	edits []users.Edit
 	// records has what the edits store, and changes their lines in the plan.
@@ -54,7 +57,7 @@ type planner struct {
 }
 
 func (k Definitions) plan(ctx context.Context, d *plan.Draft, all *directory.Users, planned []users.PlannedUser) ([]users.Edit, error) {
-	p := &planner{Draft: d, all: all, changes: map[owner]*types.Change{}}
+	p := &planner{Draft: d, all: all, isUpgraded: k.IsUpgraded, changes: map[owner]*types.Change{}}
 	for i := range d.Definitions.Limits {
 		p.define(&d.Definitions.Limits[i])
 	}
@@ -90,6 +93,8 @@ func (p *planner) define(d *types.LimitsDefinition) {
 		p.Mistake(kind, name, "group: cannot be combined with user")
 	case err != nil:
 		p.Mistake(kind, name, "%v", err)
+	case l.Client.WhenStopped != "" && !p.isUpgraded():
+		p.Mistake(kind, name, "when-stopped: some nodes run an older version of shoal, which cannot read it. Upgrade all nodes first")
 	default:
 		p.compare(owner{d.User, d.Group}, l.Text())
 	}

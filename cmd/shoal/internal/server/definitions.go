@@ -11,7 +11,10 @@ func (s *Server) planner() *plan.Planner {
 	return &plan.Planner{
 		Kinds: []plan.Kind{
 			tenants.Definitions{Service: s.tenantService()}, // before their users
-			limits.Definitions{Users: s.users, Queues: s.node.Inventory.LimitedQueues, CutOffs: s.previewCutOffs, Config: s.limitsConfig.Load},
+			limits.Definitions{
+				Users: s.users, Queues: s.node.Inventory.LimitedQueues, CutOffs: s.previewCutOffs, Config: s.limitsConfig.Load,
+				IsUpgraded: func() bool { return s.node.View.Features().Stops },
+			},
 			s.histories,
 			s.defined, // after the histories that connectors read
 		},

@@ -56,7 +56,7 @@ func (s *Server) healthFacts() health.NodeFacts {
 	f.Held.Count = count
 	for _, w := range s.broker.Waits() {
 		if w.Blocked && f.Time.Sub(w.Last) < 2*time.Second && len(f.Waits) < maxNamedQueues {
-			f.Waits = append(f.Waits, health.Wait{Subscriber: health.Clip(w.Subscriber), For: w.Last.Sub(w.First)})
+			f.Waits = append(f.Waits, health.Wait{Subscriber: health.Clip(w.Subscriber), For: w.Last.Sub(w.First), Refusable: health.Clip(w.Refusable)})
 		}
 	}
 	f.Stalled, f.Rejections = s.stalledCleanSessions(f.Time), s.rejections(f.Time)

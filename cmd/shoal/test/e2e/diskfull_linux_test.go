@@ -29,7 +29,7 @@ func TestDiskFilledByQueues(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	c, config := newCluster(t, 3, 1), filepath.Join(t.TempDir(), "shoal.yaml")
-	must(t, os.WriteFile(config, []byte("limits: {client: {reserved-messages: 5000}}\n"), 0o600))
+	must(t, os.WriteFile(config, []byte("limits: {client: {reserved-messages: 5000, when-stopped: refuse}}\n"), 0o600))
 	for _, n := range c.nodes {
 		n.onDisk(fullDiskBytes)
 		// Half as much again must be free before messages are accepted again. The log may keep 145 MB.

@@ -66,7 +66,7 @@ func TestHealthTellsOfAStopDaysAhead(t *testing.T) {
 				g.expectAll(t, 1)
 			}
 			problem := findProblem(t, p, "queue_filling")
-			expectTexts(t, problem.Summary, "in about 3 days", `client "app"`, "has been offline for", "publishers will then be refused")
+			expectTexts(t, problem.Summary, "in about 3 days", `client "app"`, "has been offline for", "publishers will then wait")
 			expectTexts(t, problem.Action, "shoal session limit app --queue-overflow drop-oldest", "shoal session delete app")
 			if want := []health.Severity{health.Notice, health.Warning}[severity]; problem.Severity != want {
 				t.Errorf("it is a %s, want a %s", problem.Severity, want)
@@ -93,7 +93,7 @@ func TestHealthOfACleanSessionThatBlocks(t *testing.T) {
 // TestHealthNamesTheLargestQueue: on disk that is not the one with the most messages.
 func TestHealthNamesTheLargestQueue(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, littleDisk)
+		p := startNode(t, littleDisk, refusing(t))
 		for _, name := range []string{"large", "long"} {
 			listenTo(p, name, 1, persistent(name)...).Disconnect()
 		}

@@ -18,7 +18,7 @@ const overflowing = 8000
 
 // startSmallHistory starts a cluster whose history h is limited only by a small disk.
 func startSmallHistory(t *testing.T, nodes int, flags ...string) []*node {
-	all := startAll(newCluster(t, nodes, append(flags, "--shards=3", "--max-backlog-bytes=8MiB")...))
+	all := startAll(newCluster(t, nodes, append(flags, "--shards=3", "--max-backlog-bytes=8MiB", refusing(t))...))
 	expectOutput(t, all[0], "", "history", "add", "h", "--topic=t/#", "--max-age=30d")
 	return all
 }
@@ -46,7 +46,7 @@ func TestUnreadHistoryStopsItsPublishers(t *testing.T) {
 					m.publish(1)
 					time.Sleep(500 * time.Millisecond)
 				}
-				if x := problemWith(p, "queue_filling", "offline for 2 minutes. Its publishers will then be refused"); x == nil || !strings.Contains(x.Action, "smallest disk") {
+				if x := problemWith(p, "queue_filling", "offline for 2 minutes. Its publishers will then wait"); x == nil || !strings.Contains(x.Action, "smallest disk") {
 					t.Errorf("there is no warning: %+v", p.Health().Check(p.Context()).Problems)
 				}
 				acknowledged := m.publishUntilRefused(overflowing)
@@ -165,7 +165,7 @@ func TestReaderThatCannotReturnStopsNobody(t *testing.T) {
 	for file, text := range map[string]string{"users": servertest.UsersFile("backend"), "acl": acl} {
 		t.Run(file, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
-				p := startWithUsers(t, acl+"user device\ntopic read t/#\ntopic read $history/h/#\n", "--shards=3", littleDisk)
+				p := startWithUsers(t, acl+"user device\ntopic read t/#\ntopic read $history/h/#\n", "--shards=3", littleDisk, refusing(t))
 				expectOutput(t, p, "", "history", "add", "h", "--topic=t/#", "--max-age=30d")
 				listenTo(p, wholeHistory, 1, append(persistent("app"), servertest.LoginAs("device"))...).Disconnect()
 				backEnd := newGateway(p, packet.V5, "t/a", servertest.LoginAs("backend"))

@@ -27,14 +27,19 @@ const (
 	littleMemory = "--max-total-queued-messages=3000"
 )
 
+// refusingLimits lets MQTT 5 publishers go on after a stop, with 0x97.
+const refusingLimits = "limits: {client: {when-stopped: refuse}}\n"
+
+func refusing(t *testing.T) string { return "--config=" + tempFile(t, refusingLimits) }
+
 // gateway publishes numbered messages with a window, and notes the answers. Its goroutine ends with its connection.
 type gateway struct {
 	*mqtttest.Client
-	qos           packet.QoS
-	retain        bool
-	size, window  int
-	expirySeconds uint32
-	topic         func(number int) string
+	qos               packet.QoS
+	retain, isRefused bool
+	size, window      int
+	expirySeconds     uint32
+	topic             func(number int) string
 
 	mu            sync.Mutex
 	next, end     int
@@ -52,6 +57,7 @@ func newGateway(p *node, v packet.Version, topic string, options ...mqtttest.Opt
 	c.Connect(append(options, mqtttest.KeepAlive(0))...)
 	g := &gateway{
 		Client: c, qos: 1, size: 1000, window: 20, topic: func(int) string { return topic }, open: map[uint16]int{},
+		isRefused:     v == packet.V5 && p.Config.Limits.Client.WhenStopped == "refuse",
 		randomPayload: rand.NewChaCha8([32]byte{}),
 	}
 	go g.read()
@@ -127,7 +133,7 @@ func (g *gateway) offer(count int) (acked []int, refused, waiting int) {
 	}
 }
 
-// fill offers messages until the gateway is stopped in the way of its version, and returns those that were acknowledged.
+// fill offers messages until the gateway is stopped in the way that its limits say, and returns those that were acknowledged.
 func (g *gateway) fill(t *testing.T, count int) []int {
 	t.Helper()
 	acked, refused, waiting := g.offer(count)
@@ -136,7 +142,7 @@ func (g *gateway) fill(t *testing.T, count int) []int {
 		before = len(acked)
 		acked, refused, waiting = g.offer(count / 10)
 	}
-	if isV5 := g.Version == packet.V5; len(acked) == 0 || isV5 != (refused > 0) || isV5 == (waiting > 0) || g.hasClosed() {
+	if len(acked) == 0 || g.isRefused != (refused > 0) || g.isRefused == (waiting > 0) || g.hasClosed() {
 		t.Fatalf("%d messages are acknowledged, %d refused, %d wait; closed: %v", len(acked), refused, waiting, g.hasClosed())
 	}
 	return acked
@@ -185,20 +191,25 @@ func comeBack(p *node, options ...mqtttest.Option) []int {
 
 func TestShortageStopsPublishers(t *testing.T) {
 	for _, c := range []struct {
-		limit        string
-		version      packet.Version
-		qos          packet.QoS
-		isPersistent bool
+		limit                   string
+		version                 packet.Version
+		qos                     packet.QoS
+		isPersistent, isRefused bool
 	}{
-		{littleDisk, packet.V311, 1, false}, {littleDisk, packet.V5, 1, false}, {littleDisk, packet.V311, 2, true},
-		{littleMemory, packet.V311, 1, true}, {littleMemory, packet.V5, 2, true}, {littleMemory, packet.V5, 2, false},
+		{littleDisk, packet.V311, 1, false, true}, {littleDisk, packet.V5, 1, false, false}, {littleDisk, packet.V5, 1, false, true},
+		{littleDisk, packet.V311, 2, true, false}, {littleMemory, packet.V311, 1, true, false}, {littleMemory, packet.V5, 2, true, false},
+		{littleMemory, packet.V5, 2, true, true}, {littleMemory, packet.V5, 2, false, false}, {littleMemory, packet.V5, 2, false, true},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			if c.limit != littleDisk || c.qos != 1 {
 				skipIfShort(t)
 			}
 			worldtest.Run(t, func(t *testing.T) {
-				cluster := newCluster(t, 3, "--shards=2", c.limit).Start()
+				flags := []string{"--shards=2", c.limit}
+				if c.isRefused {
+					flags = append(flags, refusing(t))
+				}
+				cluster := newCluster(t, 3, flags...).Start()
 				p := cluster.Process(0)
 				listenTo(p, "plant/#", c.qos, persistent("app")...).Disconnect()
 				options := []mqtttest.Option{mqtttest.ID("gateway")}
@@ -235,7 +246,7 @@ func TestLimitOfAQueueStopsNobody(t *testing.T) {
 // messages than it may have unanswered.
 func TestFullQueueStopsOnlyItsTopics(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, littleDisk)
+		p := startNode(t, littleDisk, refusing(t))
 		for _, device := range []string{"full", "other"} {
 			listenTo(p, "commands/"+device, 1, persistent(device)...).Disconnect()
 		}
@@ -290,7 +301,7 @@ func TestOwnFloodStopsNoOtherUser(t *testing.T) {
 	for _, limit := range []string{littleDisk, littleMemory} {
 		t.Run(limit, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
-				p := startWithUsers(t, "pattern readwrite #\n", limit)
+				p := startWithUsers(t, "pattern readwrite #\n", limit, refusing(t))
 				device := append(persistent("device"), servertest.LoginAs("device"))
 				listenTo(p, "commands/#", 1, device...).Disconnect()
 				backEnd := newGateway(p, packet.V311, "commands/all", servertest.LoginAs("backend"))
@@ -319,7 +330,7 @@ func TestOnlyUserGetsTheWholeQuota(t *testing.T) {
 func TestDeniedMessagesStopNobody(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		const acl = "user device\ntopic read track/device\nuser backend\ntopic write #\n"
-		p := startWithUsers(t, acl, littleDisk)
+		p := startWithUsers(t, acl, littleDisk, refusing(t))
 		device := append(persistent("device"), servertest.LoginAs("device"))
 		listenTo(p, "track/#", 1, device...).Disconnect()
 		servertest.WriteFiles(t, filepath.Dir(p.Config.ACLFile), map[string]string{"acl": acl + "topic read other\n"})
@@ -349,7 +360,7 @@ func TestQueueThatNobodyCanEmptyStopsNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
-				p := startWithUsers(t, mayRead, littleDisk)
+				p := startWithUsers(t, mayRead, littleDisk, refusing(t))
 				device := listenTo(p, "commands", 1, append(persistent("device"), servertest.LoginAs("device"))...)
 				if !c.isConnected {
 					device.Disconnect()
@@ -465,7 +476,7 @@ func TestBurstToAFleet(t *testing.T) {
 
 func TestWillPassesAFullQueue(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		p := startNode(t, littleDisk)
+		p := startNode(t, littleDisk, refusing(t))
 		listenTo(p, "plant/#", 1, persistent("app")...).Disconnect()
 		acked := newGateway(p, packet.V5, "plant/1").fill(t, 5000)
 		connectReader(p, packet.V5, func(c *packet.Connect) {
@@ -513,7 +524,7 @@ func TestQueueThatIsFullWhenAutoBegins(t *testing.T) {
 	for _, limit := range []string{littleDisk, littleMemory} {
 		t.Run(limit, func(t *testing.T) {
 			worldtest.Run(t, func(t *testing.T) {
-				p := startNode(t, "--shards=2", limit)
+				p := startNode(t, "--shards=2", limit, refusing(t))
 				listenTo(p, "old/#", 1, persistent("full")...).Disconnect()
 				listenTo(p, "new/#", 1, persistent("empty")...).Disconnect()
 				p = restart(t, p, "--queue-overflow=drop-oldest")
@@ -537,7 +548,7 @@ func TestQueueThatIsFullWhenAutoBegins(t *testing.T) {
 func TestExpiredMessagesStopNobody(t *testing.T) {
 	for _, limit := range []string{littleDisk, littleMemory} {
 		worldtest.Run(t, func(t *testing.T) {
-			p := startNode(t, limit)
+			p := startNode(t, limit, refusing(t))
 			listenTo(p, "plant/#", 1, persistent("app")...).Disconnect()
 			g := newGateway(p, packet.V5, "plant/1")
 			g.expirySeconds = 30
@@ -559,7 +570,7 @@ func TestLargeWindowStaysWithinTheQuota(t *testing.T) {
 	defer target.Close()
 	worldtest.Run(t, func(t *testing.T) {
 		const quota, size = 32 << 20, 16_000
-		p := startNode(t, "--max-backlog-bytes=32MiB", "--config="+tempFile(t, "connectors: [{name: db, topics: [t], http: {url: '"+target.URL+"'}}]"))
+		p := startNode(t, "--max-backlog-bytes=32MiB", "--config="+tempFile(t, refusingLimits+"connectors: [{name: db, topics: [t], http: {url: '"+target.URL+"'}}]"))
 		time.Sleep(3 * time.Second)
 		m := noisyMeter(p, "t")
 		m.size = size

@@ -224,7 +224,7 @@ func TestTenantAtLimitIsOnlyANotice(t *testing.T) {
 		servertest.WriteFiles(t, dir, map[string]string{"users": servertest.UsersFile("device"), "acl": "pattern readwrite #\n"})
 		c := totalsCluster{servertest.NewCluster(t, servertest.Options{
 			Founders: 1, Flags: []string{"--shards=3", "--password-file=" + filepath.Join(dir, "users"), "--acl-file=" + filepath.Join(dir, "acl")},
-			Config: "listeners: [{name: acme, addr: ':1884', tenant: acme}]\n",
+			Config: refusingLimits + "listeners: [{name: acme, addr: ':1884', tenant: acme}]\n",
 		}).Start(), t}
 		c.AddTenants("acme")
 		c.limit(&shoalpb.TenantLimits{MaxConnections: 4, MaxSessions: 1, MaxRetainedMessages: 1, MaxBacklogBytes: 1, PublishBytesRate: 1000})

@@ -54,7 +54,11 @@ func Fence(f *shoalpb.Fence) error {
 
 // Budget returns an error if a shoalpb.Budget is invalid.
 func Budget(b *shoalpb.Budget) error {
-	return errors.Join(checkNumber(b.Queued), checkNumber(b.Reclaim), Known(b))
+	errs := []error{checkNumber(b.Queued), checkNumber(b.Reclaim), Known(b)}
+	for _, o := range b.Owners {
+		errs = append(errs, checkNumber(o.Entries), Known(o))
+	}
+	return errors.Join(errs...)
 }
 
 // Load returns an error if a shoalpb.Load is invalid.

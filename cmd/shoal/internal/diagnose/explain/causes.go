@@ -549,7 +549,7 @@ func checkDiskFull(f *facts) *verdict {
 	if f.Session == nil || !f.Session.Durable || len(full) == 0 {
 		return nil
 	}
-	return &verdict{NoSpace, fmt.Sprintf("No message can be stored for %q, because the disk of node %s has no space. Publishers with QoS 1 and 2 are refused, or wait.", f.Client, strings.Join(full, ", ")),
+	return &verdict{NoSpace, fmt.Sprintf("No message can be stored for %q, because the disk of node %s has no space. Publishers with QoS 1 and 2 wait.", f.Client, strings.Join(full, ", ")),
 		"Add disk space, or let clients take their queued messages: `shoal session list` shows the longest queues."}
 }
 

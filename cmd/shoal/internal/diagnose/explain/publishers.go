@@ -91,7 +91,7 @@ func (f *facts) publishedText() (text string) {
 		text += fmt.Sprintf(" It is unknown what was published at node %s.", strings.Join(nodes, ", "))
 	}
 	if i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.StoppedBy != "" }); i >= 0 {
-		text += fmt.Sprintf(" The full queue of %q stops this topic now: a message of QoS 1 or 2 is refused or waits, and nobody gets it.", f.Nodes[i].StoppedBy)
+		text += fmt.Sprintf(" The full queue of %q stops this topic now: a message of QoS 1 or 2 waits, and nobody gets it meanwhile.", f.Nodes[i].StoppedBy)
 	}
 	return text
 }

@@ -286,7 +286,7 @@ func (f *facts) queueText() string {
 
 // overflowTexts says what the policies of a full queue do.
 var overflowTexts = map[string]string{
-	"auto":        "the oldest message is dropped at a limit that is set, and otherwise publishers are refused or wait",
+	"auto":        "the oldest message is dropped at a limit that is set, and otherwise publishers wait",
 	"drop-oldest": "the oldest message is dropped",
 	"drop-new":    "new messages are dropped",
 	"reject":      "new messages are dropped and the publisher is told",

@@ -284,7 +284,7 @@ var situations = []struct {
 		a.Shards[0].Full = Queues{[]Queue{{Client: "app", Limit: "max-backlog-bytes"}}, 1}
 	}},
 	{"publishers_stopped", Warning, `client "viewer"`, func(_ *Facts, a *NodeFacts) {
-		a.Waits = []Wait{{"reader", time.Second}, {"viewer", 8 * time.Second}}
+		a.Waits = []Wait{{Subscriber: "reader", For: time.Second}, {Subscriber: "viewer", For: 8 * time.Second}}
 	}},
 	{"queue_inherited", Warning, `client "app"`, func(_ *Facts, a *NodeFacts) {
 		a.Shards[0].Inherited = Queues{[]Queue{{Client: "app"}}, 1}

@@ -88,7 +88,7 @@ var kinds = []struct {
 	},
 	{
 		name: "publishers_stopped", severity: Critical, find: stoppedPublishers,
-		when: "A queue has reached the disk quota or the limit for all queues, so its publishers are refused or wait. It is a warning if " +
+		when: "A queue has reached the disk quota or the limit for all queues, so its publishers wait. It is a warning if " +
 			"they have waited for 5 s for a clean session with `queue-overflow: block`.",
 		see: []string{"limits.md#full-queues"},
 	},

@@ -23,6 +23,8 @@ const (
 type Wait struct {
 	Subscriber string
 	For        time.Duration
+	// Refusable is a publisher with MQTT 5 whose messages for other queues wait too.
+	Refusable string `json:",omitempty"`
 }
 
 func stoppedPublishers(f *Facts) []Problem {
@@ -43,9 +45,9 @@ func stoppedPublishers(f *Facts) []Problem {
 	if q.StopsOwnUser {
 		whose = "Its publishers of the same user"
 	}
-	p.Summary = fmt.Sprintf("The queue has no room for %s (%s). %s %s, and has %s queued. %s are refused, or wait if they speak MQTT 3.",
+	p.Summary = fmt.Sprintf("The queue has no room for %s (%s). %s %s, and has %s queued. %s wait.",
 		p.whom(), q.Limit, p.firstOf(), q.presence(), count(q.Messages, "message"), whose)
-	p.Action = freeingAction(&p, q)
+	p.Action = freeingAction(&p, q) + refusingAdvice(f)
 	return []Problem{p}
 }
 
@@ -71,8 +73,21 @@ func blockedPublishers(f *Facts) []Problem {
 		return nil
 	}
 	p.Summary = fmt.Sprintf("Publishers wait for the full queue of %s.", p.whom())
-	p.Action = fmt.Sprintf("Let the client read. To free its publishers now, delete its session with its messages: `shoal session delete %s`.", nameOrPlaceholder(p.Affected[0].Name))
+	p.Action = fmt.Sprintf("Let the client read. To free its publishers now, delete its session with its messages: `shoal session delete %s`.", nameOrPlaceholder(p.Affected[0].Name)) +
+		refusingAdvice(f)
 	return []Problem{p}
+}
+
+// refusingAdvice names the limit for a publisher whose messages for other queues wait too, "" if there is none.
+func refusingAdvice(f *Facts) string {
+	for _, n := range f.Nodes {
+		for _, w := range n.Waits {
+			if w.Refusable != "" {
+				return fmt.Sprintf(" The messages of %q for other queues wait too. If it checks Reason Codes, give its user the limit `when-stopped: refuse`.", w.Refusable)
+			}
+		}
+	}
+	return ""
 }
 
 func (q *Queue) presence() string {
@@ -116,7 +131,7 @@ func (f *Facts) isStopping(client string) bool {
 
 // describeComingStop completes the problem of a filling queue whose publishers will be stopped.
 func describeComingStop(p *Problem, q Queue) {
-	p.Summary += fmt.Sprintf(" %s %s. Its publishers will then be refused, or wait.", p.firstOf(), q.presence())
+	p.Summary += fmt.Sprintf(" %s %s. Its publishers will then wait.", p.firstOf(), q.presence())
 	p.Action = freeingAction(p, q)
 	if q.IsFarAhead && q.Away < longAbsence {
 		p.Severity = Notice

@@ -103,8 +103,21 @@ func (st *Store) memoryRoom(h Handle) int {
 		free := quota.Free(st.queueBudget(), st.quotas.Total().Entries())
 		share = int(min(uint64(share), capacity.Growth(free, owner.Entries(), uint64(own))))
 	}
-	return max(share, guaranteed-weight)
+	return max(min(share, st.ownerRoom(h)), guaranteed-weight)
 }
+
+// ownerRoom returns by how many entries the owner of a queue may grow in this shard, for what it has in all shards.
+func (st *Store) ownerRoom(h Handle) int {
+	for _, o := range st.ownerBudgets {
+		if owner := st.payerOf(h.Queue); o.Owner == owner.User && !h.evicts() {
+			return int(min(quota.Free(o.Entries, owner.Entries()), MaxLimit))
+		}
+	}
+	return math.MaxInt
+}
+
+// OwnerBudgets returns those of the last Budget. They are read only.
+func (st *Store) OwnerBudgets() []*shoalpb.OwnerEntries { return st.ownerBudgets }
 
 // SetBudget sets the budget that the leader has computed from the use of all shards. If other shards need room, it adds
 // debt. It reports whether PayDebt must follow.
@@ -112,7 +125,7 @@ func (st *Store) SetBudget(c *shoalpb.Budget) (pays bool) {
 	if !st.rules.SharedBudget {
 		return false
 	}
-	st.budget = c.Queued
+	st.budget, st.ownerBudgets = c.Queued, c.Owners
 	if st.spillsFreely() { // its queues stop growing in memory, and so do those of the other shards
 		return false
 	}

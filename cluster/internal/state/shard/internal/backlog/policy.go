@@ -30,8 +30,7 @@ func (h Handle) evicts() bool {
 // DropsOldest reports whether the queue drops its oldest unsent messages at its own limits.
 func (h Handle) DropsOldest() bool { return h.evicts() || h.IsAuto() }
 
-// Blocks reports whether publishers wait for a full queue. The leader tells all nodes to hold back their next messages, so
-// the queue accepts those that were in transit, beyond its own limits.
+// Blocks reports whether the queue's publishers are stopped at its own limits too. It accepts the messages that were in transit.
 func (q *Queue) Blocks() bool { return q.own().policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK }
 
 // HoldsPublishers reports whether publishers wait or are refused in a shortage, so that the queue loses nothing.
@@ -114,23 +113,7 @@ func SetAsideLimits() *shoalpb.QueueLimits {
 	return &shoalpb.QueueLimits{Messages: MaxLimit, Bytes: MaxLimit, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW}
 }
 
-// IsBlocking reports whether publishers have to wait for a queue now. They also wait shortly before a limit for all queues
-// is reached, because only so many messages may exceed it.
-func (st *Store) IsBlocking(h Handle) bool {
-	if !h.Blocks() || h.Len() == h.lightLen() {
-		return false
-	}
-	switch l := st.Limits(h); {
-	case h.Len() >= l.Messages || h.Bytes() >= l.Bytes:
-		return true
-	case h.tail() != nil:
-		return h.reserveLeft() <= 0 && st.diskRoom(h) <= st.blockingMargin() ||
-			st.limits.QueuedCountsTails && st.memoryRoom(h) < (h.Len()-h.lightLen())/4
-	}
-	return st.memoryRoom(h) < (h.head.Len()-h.lightLen())/4 || st.headLacksDisk(h, st.blockingMargin())
-}
-
-// blockingMargin returns how many bytes before its limit on disk a queue blocks or stops its publishers.
+// blockingMargin returns how many bytes before its limit on disk a queue stops its publishers.
 func (st *Store) blockingMargin() uint64 {
 	if st.HasQuotas() { // it must be less than what a queue that has stopped leaves to the others
 		return min(st.tails.budget/128, inTransitBytes)

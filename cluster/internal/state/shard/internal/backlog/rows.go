@@ -17,12 +17,14 @@ import (
 
 // RecordBudgets sets the budgets and debts in the meta row.
 func (st *Store) RecordBudgets(row *shoalpb.ShardMeta) {
+	row.OwnerBudgets = st.ownerBudgets
 	row.Budget, row.Debt, row.DiskBudget, row.DiskDebt = st.budget, st.debt, st.tails.budget, st.tails.debt
 	row.Room, row.RulesVersion, row.AutoSinceMs, row.RefusesUntilMs = st.room.limits, st.rulesVersion, st.autoSince, st.refusesUntil
 }
 
 // RestoreBudgets undoes RecordBudgets.
 func (st *Store) RestoreBudgets(row *shoalpb.ShardMeta) {
+	st.ownerBudgets = row.OwnerBudgets
 	st.budget, st.debt, st.tails.budget, st.tails.debt = row.Budget, row.Debt, row.DiskBudget, row.DiskDebt
 	st.room.limits, st.rulesVersion, st.autoSince, st.refusesUntil = row.Room, row.RulesVersion, row.AutoSinceMs, row.RefusesUntilMs
 	st.updateTailSizes()

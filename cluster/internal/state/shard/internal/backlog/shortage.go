@@ -9,7 +9,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file says when a queue with the policy auto is short of disk or memory. Such a queue takes every message that reaches
+// This file says when a queue with the policy auto or block is short of disk or memory. Such a queue takes every message that reaches
 // it, so its publishers must be stopped before they are acknowledged. ../../DESIGN.md has the whole way.
 
 // A shard may exceed its limits by a margin. These say by how many quarters of it.
@@ -29,6 +29,23 @@ const smallQueueBytes = 16 << 10
 
 // keepsUpBytes is how much a client that keeps up may have unacknowledged. A large window alone could exceed a small quota.
 const keepsUpBytes = inTransitBytes / 2
+
+// StopLimit returns the limit at which the publishers of a queue are stopped, or "".
+func (st *Store) StopLimit(h Handle) shoalpb.Limit {
+	if limit := st.Shortage(h); limit != "" || !h.Blocks() || h.Len() == h.lightLen() {
+		return limit
+	}
+	switch l := st.Limits(h); {
+	case h.Len() >= l.Messages:
+		return shoalpb.LimitMessages
+	case h.Bytes() >= l.Bytes:
+		return shoalpb.LimitBytes
+	}
+	return ""
+}
+
+// Finished returns a number that grows with each message that leaves the head of a queue.
+func (q *Queue) Finished() uint64 { return q.head.NextSeq - uint64(q.head.Len()) }
 
 // Shortage returns the shared limit that leaves a queue no room, or "".
 func (st *Store) Shortage(h Handle) shoalpb.Limit { return st.shortage(h, 0) }
@@ -82,14 +99,14 @@ func (st *Store) DiskShortage(name string, owner, stored uint64) (limit shoalpb.
 func (st *Store) takesMemory(h Handle) bool { return h.tail() == nil || st.limits.QueuedCountsTails }
 
 // OwnShortage returns the shared limit of which the user of a queue has taken so much that it may send the queue no more, or "".
-// What is left is for the messages of other users.
+// The queue itself must have used half of what it can get. The other half is for the messages of other users.
 func (st *Store) OwnShortage(h Handle) shoalpb.Limit {
 	if !st.mayBeShort(h) || h.Role != Client || !h.Attached && h.DetachedAt < st.autoSince {
 		return ""
 	}
 	owner := st.payerOf(h.Queue)
 	isOwner := func(o *shoalpb.OwnerBytes) bool { return o.Owner == owner.User } // it has pinned half the disk
-	if st.mayLackDisk(h) && slices.ContainsFunc(st.room.limits.GetOwners(), isOwner) {
+	if st.mayLackDisk(h) && slices.ContainsFunc(st.room.limits.GetOwners(), isOwner) && h.Stored() >= st.diskRoom(h) {
 		return shoalpb.LimitDisk
 	}
 	// The leader raises a budget that can grow before this much of it is used: see IsBudgetLow.
@@ -97,7 +114,8 @@ func (st *Store) OwnShortage(h Handle) shoalpb.Limit {
 	if st.limitsOwners() {
 		times = 2
 	}
-	if st.takesMemory(h) && h.weight() > h.reservedRoom(st.guaranteedRoom()) && owner.Entries()/times > quota.Free(st.queueBudget(), st.quotas.Total().Entries()) {
+	if st.takesMemory(h) && h.weight() > h.reservedRoom(st.guaranteedRoom()) && h.weight() >= st.memoryRoom(h) &&
+		owner.Entries()/times > quota.Free(st.queueBudget(), st.quotas.Total().Entries()) {
 		return shoalpb.LimitTotal
 	}
 	return ""

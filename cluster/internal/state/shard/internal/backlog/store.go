@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Now is the moment of a shard. The shard owns it, and the Store only reads it.
@@ -44,6 +45,8 @@ type Store struct {
 	// budget, if not 0, replaces ShardLimits.Queued: see budget.go. debt is how many entries the longest queues have yet
 	// to drop: see budget_debt.go.
 	budget, debt uint64
+	// ownerBudgets is immutable.
+	ownerBudgets []*shoalpb.OwnerEntries
 	tails        tailTable
 	room         roomState
 	// rulesVersion is that of the access rules, as the leader has last proposed it: see spare.go.

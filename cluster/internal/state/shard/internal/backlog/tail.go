@@ -225,11 +225,6 @@ func (st *Store) SettleTails(all []Tailed) {
 		st.yieldSetAside(all)
 		st.payDiskDebt(all)
 	}
-	for _, t := range st.tails.list {
-		if t.queue.Blocks() { // it may have to because of other tails
-			st.list(t.queue, t.row)
-		}
-	}
 }
 
 // settleTail fills a head from the records in memory, and ends a tail that is not needed any more.

@@ -104,7 +104,7 @@ func (st *Store) hasOwnBytes(h Handle) bool {
 // isOutOfMemory reports whether a head is so near the limit for all queues that it would soon drop or block.
 func (st *Store) isOutOfMemory(h Handle) bool {
 	n := h.head.Len()
-	return n > 0 && !st.limits.QueuedCountsTails && st.isBudgetNearlyFull() && st.memoryRoom(h) <= n/3+1
+	return n > 0 && !st.limits.QueuedCountsTails && (st.isBudgetNearlyFull() || st.ownerRoom(h) <= n/3+1) && st.memoryRoom(h) <= n/3+1
 }
 
 // comesFirst reports whether an operator has marked a queue as important.

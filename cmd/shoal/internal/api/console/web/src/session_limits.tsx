@@ -10,7 +10,7 @@ import { isLimit } from "./queue.ts";
 import { parseSize, sizeText } from "./size.ts";
 
 export const overflows: Record<string, string> = {
-  auto: "the oldest message makes room at a limit that is set; otherwise publishers are refused or wait",
+  auto: "the oldest message makes room at a limit that is set; otherwise publishers wait",
   "drop-oldest": "the oldest message makes room for a new one",
   "drop-new": "new messages are dropped",
   reject: "new messages are dropped, and their publishers are told",

@@ -12,34 +12,29 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// runBlocking tells all nodes which queues of the shard are full, and block or stop their publishers. It sends each change,
-// and repeats the lists while they are not empty, because they expire on the nodes.
-func (l *Lead) runBlocking(ctx context.Context) {
-	told, toldAt := &shoalpb.Slowdown{Group: l.shard.replica.ID()}, time.Time{}
+// runStops tells all nodes which queues of the shard stop their publishers. It sends each change, and repeats the list while it
+// is not empty, because that expires on the nodes.
+func (l *Lead) runStops(ctx context.Context) {
+	var told shard.Stops
 	var users userCount
-	var warnedAt time.Time
+	var toldAt, warnedAt time.Time
 	for l.shard.config.Slow != nil {
 		began := time.Now()
-		s := &shoalpb.Slowdown{Group: told.Group}
 		var stops shard.Stops
-		l.shard.replica.Read(func(m *Machine) {
-			s.Subscribers, stops = m.Blocking(), m.Stops(users.isSeveral, max(l.shard.replica.Clock().Now(), m.Clock()))
-		})
-		s.Stops, s.IsCut = stops.List, stops.IsCut
+		l.shard.replica.Read(func(m *Machine) { stops = m.Stops(users.isSeveral, max(l.shard.replica.Clock().Now(), m.Clock())) })
 		l.noteStopping(stops.Queues)
-		every := stopsRepeatInterval
-		if len(s.Subscribers) > 0 {
-			every = blockingRepeatInterval
+		some, every := len(stops.List) > 0, stopsRepeatInterval
+		if !areEqual(stops.Progress, told.Progress) || !l.shard.view.Features().Stops {
+			every = progressInterval
 		}
-		some := len(s.Subscribers)+len(s.Stops) > 0
-		if !proto.Equal(s, told) || some && began.Sub(toldAt) >= every/2 {
-			if len(s.Stops) > 0 && began.Sub(warnedAt) >= warnInterval {
+		if !areEqual(stops.List, told.List) || stops.IsCut != told.IsCut || some && began.Sub(toldAt) >= every/2 {
+			if len(stops.Queues) > 0 && began.Sub(warnedAt) >= warnInterval {
 				warnedAt = began
-				l.shard.replica.Log().Warn("a queue has no room, so its publishers are refused or wait", "client", s.Stops[0].Client,
-					"limit", s.Stops[0].Limit, "remedy", "shoal health names the command that frees them")
+				l.shard.replica.Log().Warn("a queue has no room, so its publishers are stopped", "client", stops.Queues[0].Client,
+					"limit", stops.Queues[0].Limit, "remedy", "shoal health names the command that frees them")
 			}
-			told, toldAt = s, began
-			l.shard.config.Slow(s)
+			told, toldAt = stops, began
+			l.shard.config.Slow(&shoalpb.Slowdown{Group: l.shard.replica.ID(), Stops: stops.List, IsCut: stops.IsCut, Progress: stops.Progress})
 		}
 		took := time.Since(began)
 		if stops.HasOwn && users.update(ctx, l.leads) {
@@ -47,16 +42,20 @@ func (l *Lead) runBlocking(ctx context.Context) {
 		}
 		var again <-chan time.Time
 		if some || stops.HasOwn {
-			task.Pause(ctx, blockingMinInterval+4*took) // a long list holds up apply
+			task.Pause(ctx, stopsMinInterval+4*took) // a long list holds up apply
 			again = time.After(every)
 		}
 		select {
-		case <-l.blockingMoved:
+		case <-l.stopsMoved:
 		case <-again:
 		case <-ctx.Done():
 			return
 		}
 	}
+}
+
+func areEqual[M proto.Message](a, b []M) bool {
+	return slices.EqualFunc(a, b, func(x, y M) bool { return proto.Equal(x, y) })
 }
 
 // userCount finds out whether the cluster has several users. Once it has seen two it asks no more, because a publisher with
