@@ -28,12 +28,17 @@ func thingOf(row *shoalpb.HistoryDefinition) *plan.Thing {
 	if row == nil {
 		return nil
 	}
-	d, age := definition.Of(row), ""
+	d, age, size := definition.Of(row), "", "unlimited"
 	if d.MaxAgeSeconds != 0 {
 		age = value.DurationText(time.Duration(d.MaxAgeSeconds) * time.Second)
 	}
+	if d.MaxBytes == history.DefaultBytes {
+		size = "1GiB (default)"
+	} else if d.MaxBytes != history.UnlimitedBytes {
+		size = value.SizeText(int64(d.MaxBytes))
+	}
 	t := &plan.Thing{ManagedBy: row.ManagedBy, Fields: []plan.Field{
-		{Name: "topics", Value: plan.List(d.Topics)}, {Name: "max-age", Value: age}, {Name: "max-bytes", Value: definition.BytesText(d.MaxBytes)},
+		{Name: "topics", Value: plan.List(d.Topics)}, {Name: "max-age", Value: age}, {Name: "max-bytes", Value: size},
 	}}
 	addKeys := func(prefix string, k definition.TopicKeys) {
 		t.Fields = append(t.Fields, []plan.Field{

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/history"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/value"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -48,17 +47,6 @@ func (d *History) DefaultBytes() uint64 {
 		return history.UnlimitedBytes
 	}
 	return history.DefaultBytes
-}
-
-// BytesText returns a MaxBytes for people.
-func BytesText(bytes uint64) string {
-	switch bytes {
-	case history.UnlimitedBytes:
-		return "unlimited"
-	case history.DefaultBytes:
-		return "1GiB (default)"
-	}
-	return value.SizeText(int64(bytes))
 }
 
 // Row returns d as a shard stores it. Definitions that mean the same have equal rows.
