@@ -178,7 +178,7 @@ func (c *controller) handleAck(x *conn, a *packet.Ack) {
 		return
 	}
 	f := c.flights[i]
-	isRejected := c.feedsSmallQueue && a.Code == packet.CodeQuotaExceeded
+	isRejected := c.feedsSmallQueue && a.Code == packet.CodeQuotaExceeded && (!c.w.letsPublishersWait() || c.w.archive != nil)
 	if isRejected {
 		c.w.plain.noteHeldBack(f.Publish)
 	}

@@ -19,6 +19,7 @@
 //	connector_test.go a connector, its operator and its checks; target_test.go has the model of its target
 //	histories_test.go histories of messages and queries; histories_readers_test.go has their replays
 //	neighbours_test.go small disks, and sessions that want more than their share
+//	waits_test.go     users and tenants in a shortage; waits_rules_test.go says who may wait, and waits_clients_test.go has the clients
 //	snapshots_test.go volumes that are copied at different times, and all restored
 //	hiccup_test.go    pauses of one node or of the whole network, which must close no connection
 //	habits_test.go    applications that make mistakes, with applications_test.go and skipper_test.go

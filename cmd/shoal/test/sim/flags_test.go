@@ -17,6 +17,7 @@ var (
 	jobsFlag    = flag.Int("jobs", 1, "how many seeds run at a time, each on one core")
 	actsFlag    = flag.String("acts", "", "faults and commands to use instead of those that a seed chooses, with commas")
 	partsFlag   = flag.String("parts", "", "parts of the load and of the checks to use instead of those that a seed chooses, with commas")
+	shortFlag   = flag.Bool("shortages", false, "give each even seed a shortage: the part waits, or for every fourth of them the part shortage")
 	nodesFlag   = flag.Int("nodes", 0, "the number of nodes, instead of the one that a seed chooses")
 	historyFlag = flag.String("history", "", "a directory for the full history of each run; by default only those that fail are kept, in bin/sim")
 	logLevel    slog.Level
@@ -52,6 +53,11 @@ func planOf(t *testing.T, seed uint64) plan {
 	}
 	if *actsFlag != "" {
 		p.acts = namesIn(t, "-acts", *actsFlag, acts)
+	}
+	if *shortFlag && seed%8 == 0 {
+		p = p.withOnly("shortage")
+	} else if *shortFlag && seed%2 == 0 {
+		p = p.withOnly("waits")
 	}
 	if *partsFlag != "" {
 		p.parts = withNeeded(namesIn(t, "-parts", *partsFlag, parts))

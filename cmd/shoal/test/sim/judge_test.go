@@ -92,9 +92,15 @@ func (c *conn) Refused(asked time.Time, what any, code packet.Code) {
 	if deletionTakesOver.If(what == "CONNECT" && c.w.mayBeDeleted(c.Client) && c.w.mayBeEndedByOperator(c)) {
 		return
 	}
-	if _, isMessage := what.(*servertest.Message); (isMessage || what == "PUBLISH") && code == packet.CodeQuotaExceeded && c.w.mayStopPublishers() {
-		c.w.Count("refusals in a shortage")
-		return
+	if _, isMessage := what.(*servertest.Message); (isMessage || what == "PUBLISH") && code == packet.CodeQuotaExceeded {
+		switch {
+		case c.w.letsPublishersWait():
+			c.w.Violate(noNeedlessWait, c.Client, "%s refuses %v of %s, which has not asked for refusals", c.to, what, c.Client)
+			return
+		case c.w.mayStopPublishers():
+			c.w.Count("refusals in a shortage")
+			return
+		}
 	}
 	c.w.refused(c.to, c.Client, asked, fmt.Sprintf("refuses %v of %s: %v", what, c.Client, code))
 }
@@ -130,7 +136,7 @@ func (c *conn) Left(will *servertest.Message) {
 }
 
 func (c *conn) IsOverdue(promise string, asked time.Time) bool {
-	if blockSlows.If(c.mayBeBlocked) || c.w.mayStopPublishers() {
+	if blockSlows.If(c.mayBeBlocked) || c.w.mayStopPublishers() && c.w.letsPublishersWait() {
 		return false
 	}
 	if promise == servertest.Register {

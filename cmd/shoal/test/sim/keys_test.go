@@ -74,6 +74,9 @@ func drawnKeys() map[string]bool {
 		if p.has("shortage") {
 			settings = append(settings, newShortage(rand.New(rand.NewPCG(seed, 19))).flags()...)
 		}
+		if p.has("waits") && strings.Contains(newSitePlan(seed).config(), "when-stopped") {
+			settings = append(settings, "client.when-stopped=refuse")
+		}
 		for _, limit := range p.plantLimits {
 			settings = append(settings, "client."+limit)
 		}

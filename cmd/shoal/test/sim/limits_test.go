@@ -143,6 +143,9 @@ func (w *world) mayBeShortAt(t time.Time) bool {
 // dropsInShortage reports whether the scenario has chosen a policy that drops new messages. reject does where it cannot refuse.
 func (s settings) dropsInShortage() bool { return s.overflow == "drop-new" || s.overflow == "reject" }
 
+// letsPublishersWait reports whether a publisher waits at a stop, with any version of MQTT.
+func (s settings) letsPublishersWait() bool { return isAuto(s.overflow) || s.overflow == "block" }
+
 // mayStopPublishers reports whether a shortage may refuse any publisher, or let it wait.
 func (w *world) mayStopPublishers() bool {
 	return w.mayBeShort() && w.overflow != "drop-oldest" && w.overflow != "drop-new"

@@ -37,7 +37,7 @@ func (s settings) configFile() string {
 - {name: users, addr: "127.0.0.1:%d", allow-anonymous: false, authentication: [cluster: {}]}
 - {name: plant, addr: "127.0.0.1:%d", limits: {client: {%s}}}
 - {name: limited-users, addr: "127.0.0.1:%d", allow-anonymous: false, authentication: [cluster: {}], limits: {client: {max-queued-messages: %[2]d}}}
-`, limitedPort, limitedQueue, usersPort, plantPort, strings.ReplaceAll(strings.Join(s.plantLimits, ", "), "=", ": "), limitedUsersPort)
+`, limitedPort, limitedQueue, usersPort, plantPort, strings.ReplaceAll(strings.Join(s.plantLimits, ", "), "=", ": "), limitedUsersPort) + s.site.config()
 }
 
 // machine is a machine with what the simulator knows of it.
@@ -102,6 +102,8 @@ func (w *world) prepare(p *servertest.Process, c *config.Config, env *server.Env
 	env.Connectors = w.definitions(p, 1)
 	if w.archive != nil {
 		env.NewKind = w.archive.kindAt(p)
+	} else if w.site != nil {
+		env.NewKind = bridgeAt(p)
 	}
 }
 

@@ -290,7 +290,7 @@ func (n *neighbourRun) send(ctx context.Context, c *conn, m *packet.Publish) boo
 	if !ok && c.mayBeBlocked {
 		n.waits++
 	}
-	if ok && a.Code == packet.CodeQuotaExceeded && (isAuto(n.policy) || servertest.QueueOverflows.If(n.policy == "reject")) {
+	if ok && a.Code == packet.CodeQuotaExceeded && servertest.QueueOverflows.If(n.policy == "reject") {
 		n.waits++
 		return false
 	}

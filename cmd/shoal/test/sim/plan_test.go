@@ -47,6 +47,13 @@ func (p plan) run(t *testing.T, h *servertest.History) {
 	p.isSerial = p.overlap == 1
 	if p.has("tails") {
 		p.tails = tinyTails(p.seed)
+		if p.has("shortage") || p.has("waits") { // a commit refills at most one head, so smaller ones drain more slowly than they are fed
+			p.tails.HeadMessages = 32
+		}
+	}
+	if p.has("waits") {
+		p.runSite(t, h, r)
+		return
 	}
 	if p.has("connector") {
 		p.connector = newConnectorRun(connectorStream(p.seed, 1))

@@ -12,7 +12,7 @@ import (
 )
 
 // This file has readers that stay away until their queues have used up the disks or the memory. Nobody has chosen a policy that
-// drops or a limit for a queue, so no loss has an excuse. Publishers may be refused or wait, and must go on when the readers are back.
+// drops or a limit for a queue, so no loss has an excuse. Publishers may wait, and must go on when the readers are back.
 
 const (
 	shortageStops = "a shortage stops publishers, and only while it lasts"
@@ -72,7 +72,7 @@ func (l *load) beginShortage(r *rand.Rand, s *shortage) {
 		add("device", i, servertest.Role{Topic: fmt.Sprint("t/", i), Window: 8, Pace: shortagePace, Padding: padding, Noise: true, Clean: oneIn(r, 4)})
 	}
 	l.running.Go(func() {
-		for w.ledger.Sent() < room/4 { // so far, nobody may be refused or wait
+		for w.ledger.Sent() < room/4 { // so far, nobody may wait
 			if !worldtest.Pause(l.ctx, shortagePace) {
 				return
 			}

@@ -27,6 +27,7 @@ var parts = map[string]part{
 	"neighbours": {6, ""},         // small disks, and sessions that want more than their share
 	"sleepers":   {20, ""},        // offline sessions with small queues, denied and expired messages, and changing limits and rules
 	"shortage":   {10, ""},        // absent readers fill the disks or the limit for all queues; it excludes the other loads
+	"waits":      {15, ""},        // users and tenants share small disks, and only the right publishers may wait; it excludes the other loads
 	"histories":  {15, "clients"}, // histories of messages, and their readers
 	"connector":  {15, "clients"}, // a connector whose target fails
 	"bridge":     {12, "clients"}, // a bridge whose other broker fails
@@ -65,7 +66,9 @@ func newPlan(seed uint64) plan {
 		}
 	}
 	if p.has("shortage") {
-		p.parts = slices.DeleteFunc(p.parts, func(name string) bool { return !slices.Contains([]string{"shortage", "tails", "far"}, name) })
+		p = p.withOnly("shortage")
+	} else if p.has("waits") {
+		p = p.withOnly("waits")
 	} else if p.parts = withNeeded(p.parts); !p.has("clients") && !p.has("qos0") { // no seed is without messages
 		p.parts = withNeeded(append(p.parts, "plant"))
 	}
@@ -75,9 +78,15 @@ func newPlan(seed uint64) plan {
 	return p.withPolicyForParts()
 }
 
-// withPolicyForParts gives the part shortage the default policy in place of one that drops messages.
+// withOnly replaces the loads of a plan by one.
+func (p plan) withOnly(load string) plan {
+	p.parts = withNeeded(append(slices.DeleteFunc(slices.Clone(p.parts), func(name string) bool { return name != "tails" && name != "far" }), load))
+	return p
+}
+
+// withPolicyForParts gives the parts shortage and waits the default policy in place of one that drops messages.
 func (p plan) withPolicyForParts() plan {
-	if p.has("shortage") && dropsForRoom(p.overflow) {
+	if (p.has("shortage") || p.has("waits")) && dropsForRoom(p.overflow) {
 		p.overflow = ""
 	}
 	return p

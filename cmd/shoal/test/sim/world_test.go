@@ -40,6 +40,7 @@ type settings struct {
 	histories          *historyRun   // nil for none
 	neighbours         *neighbourRun // nil for none
 	archive            *archive      // nil for none; never beside connector or bridge
+	site               *sitePlan     // nil for none; never beside another load
 }
 
 func (s settings) serveFlags() []string {
