@@ -79,7 +79,7 @@ func (c *conn) sampleBacklog(b *backlogTracker, now time.Duration) (_ *flowcontr
 		if c.sender.Queued() >= c.accepted.bounds.Load().MaxQueuedMessages {
 			limit = shoalpb.LimitMessages
 		}
-		return nil, &shoalpb.Stop{Client: c.accepted.clientID, Limit: string(limit), IsRead: true, Blocks: true}, s.IsBehind
+		return nil, &shoalpb.Stop{Client: c.accepted.clientID, Limit: string(limit), IsRead: true, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK}, s.IsBehind
 	case s.IsStarved:
 		return &flowcontrol.Subscriber{Client: c.accepted.clientID, Payer: c.accepted.payer, Filters: s.Filters}, nil, s.IsBehind
 	}

@@ -54,8 +54,9 @@ type heldConn conn
 // Waits implements session.Holder. MQTT 3 has no refusal, and common libraries for MQTT 5 take one for success. The limit for
 // retained messages does not free itself, so there a client that can be told is refused.
 func (h *heldConn) Waits(shortage error) bool {
-	a := h.accepted
-	return !a.mayBeRefused || shortage != session.ErrRetainFull && a.bounds.Load().WhenStopped != admission.RefuseWhenStopped
+	queue, _ := errors.AsType[session.FullQueue](shortage)
+	refuses := queue.Rejects || shortage == session.ErrRetainFull || h.accepted.bounds.Load().WhenStopped == admission.RefuseWhenStopped
+	return !refuses || !h.accepted.mayBeRefused
 }
 
 // Held implements session.Holder.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/shoalmq/shoal/broker/session"
+	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
 // Wait says that publishers of this node have had to wait for a subscriber, which may be connected
@@ -42,8 +43,9 @@ func (x *slowdowns) recordStop(c *conn, q session.FullQueue) {
 	if q.HoldsOthers && c.accepted.mayBeRefused {
 		w.Refusable = c.accepted.clientID
 	}
-	if x.recordWait(w); x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
-		x.log.Warn("publishers wait, because a subscriber's queue is full", "client", c.accepted.clientID, "subscriber", q.Client, "limit", q.Limit,
+	// The leader of a shard warns of the limits that queues share.
+	if x.recordWait(w); shoalpb.Limit(q.Limit).IsOwn() && x.blockedLogGate.allow(x.metrics.clock(), slowdownLogInterval) {
+		x.log.Warn("publishers wait, because a subscriber's queue is full and queue-overflow is block", "client", c.accepted.clientID, "subscriber", q.Client, "limit", q.Limit,
 			"remedy", "let the subscriber read, raise the limit that shoal health names, or delete its session")
 	}
 }

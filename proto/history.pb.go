@@ -840,8 +840,10 @@ type HistoryPin struct {
 	AwayMs uint64 `protobuf:"varint,6,opt,name=away_ms,json=awayMs,proto3" json:"away_ms,omitempty"`
 	AtMs   uint64 `protobuf:"varint,7,opt,name=at_ms,json=atMs,proto3" json:"at_ms,omitempty"`
 	// payer is that of the client's session. filters are those of its readers, unless it has other subscriptions too.
-	Payer         uint64   `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
-	Filters       []string `protobuf:"bytes,9,rep,name=filters,proto3" json:"filters,omitempty"`
+	Payer   uint64   `protobuf:"fixed64,8,opt,name=payer,proto3" json:"payer,omitempty"`
+	Filters []string `protobuf:"bytes,9,rep,name=filters,proto3" json:"filters,omitempty"`
+	// rejects, of format 20: the client's queue has QUEUE_POLICY_REJECT.
+	Rejects       bool `protobuf:"varint,10,opt,name=rejects,proto3" json:"rejects,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -937,6 +939,13 @@ func (x *HistoryPin) GetFilters() []string {
 		return x.Filters
 	}
 	return nil
+}
+
+func (x *HistoryPin) GetRejects() bool {
+	if x != nil {
+		return x.Rejects
+	}
+	return false
 }
 
 // HistoryPage queues messages of a history for a durable session, and moves the cursor of its
@@ -2235,7 +2244,7 @@ const file_history_proto_rawDesc = "" +
 	"\rHistoryBudget\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x04R\x05bytes\"7\n" +
 	"\vHistoryPins\x12(\n" +
-	"\x04pins\x18\x01 \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xd9\x01\n" +
+	"\x04pins\x18\x01 \x03(\v2\x14.shoal.v1.HistoryPinR\x04pins\"\xf3\x01\n" +
 	"\n" +
 	"HistoryPin\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
@@ -2246,7 +2255,9 @@ const file_history_proto_rawDesc = "" +
 	"\aaway_ms\x18\x06 \x01(\x04R\x06awayMs\x12\x13\n" +
 	"\x05at_ms\x18\a \x01(\x04R\x04atMs\x12\x14\n" +
 	"\x05payer\x18\b \x01(\x06R\x05payer\x12\x18\n" +
-	"\afilters\x18\t \x03(\tR\afilters\"\xf8\x01\n" +
+	"\afilters\x18\t \x03(\tR\afilters\x12\x18\n" +
+	"\arejects\x18\n" +
+	" \x01(\bR\arejects\"\xf8\x01\n" +
 	"\vHistoryPage\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x16\n" +
 	"\x06filter\x18\x02 \x01(\tR\x06filter\x12+\n" +

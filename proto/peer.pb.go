@@ -1453,8 +1453,8 @@ type Stop struct {
 	IsRead bool `protobuf:"varint,6,opt,name=is_read,json=isRead,proto3" json:"is_read,omitempty"`
 	// limit is the configuration key of the limit that is reached.
 	Limit string `protobuf:"bytes,7,opt,name=limit,proto3" json:"limit,omitempty"`
-	// blocks: the queue has QUEUE_POLICY_BLOCK.
-	Blocks        bool `protobuf:"varint,8,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	// policy is that of the queue, if it has one of its own.
+	Policy        QueuePolicy `protobuf:"varint,8,opt,name=policy,proto3,enum=shoal.v1.QueuePolicy" json:"policy,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1538,11 +1538,11 @@ func (x *Stop) GetLimit() string {
 	return ""
 }
 
-func (x *Stop) GetBlocks() bool {
+func (x *Stop) GetPolicy() QueuePolicy {
 	if x != nil {
-		return x.Blocks
+		return x.Policy
 	}
-	return false
+	return QueuePolicy_QUEUE_POLICY_DEFAULT
 }
 
 // Starved is a subscriber that waits for the cluster while its backlog grows.
@@ -1552,7 +1552,7 @@ type Starved struct {
 	Filters []string               `protobuf:"bytes,2,rep,name=filters,proto3" json:"filters,omitempty"`
 	// payer, if not 0: only the publishers of this payer are slowed.
 	Payer uint64 `protobuf:"fixed64,3,opt,name=payer,proto3" json:"payer,omitempty"`
-	// blocks: it stands for a Stop with blocks and these rules. Only nodes of 0.9.0 need that.
+	// blocks: it stands for a Stop with QUEUE_POLICY_BLOCK and these rules. Only nodes of 0.9.0 need that.
 	Blocks        bool           `protobuf:"varint,4,opt,name=blocks,proto3" json:"blocks,omitempty"`
 	Rules         []*ReceiveRule `protobuf:"bytes,5,rep,name=rules,proto3" json:"rules,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -6619,7 +6619,7 @@ const file_peer_proto_rawDesc = "" +
 	"\bprogress\x18\x05 \x03(\v2\x18.shoal.v1.ReaderProgressR\bprogress\"D\n" +
 	"\x0eReaderProgress\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x1a\n" +
-	"\bfinished\x18\x02 \x01(\x04R\bfinished\"\xdd\x01\n" +
+	"\bfinished\x18\x02 \x01(\x04R\bfinished\"\xf4\x01\n" +
 	"\x04Stop\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12+\n" +
@@ -6627,8 +6627,8 @@ const file_peer_proto_rawDesc = "" +
 	"\bno_local\x18\x04 \x01(\bR\anoLocal\x12\x14\n" +
 	"\x05payer\x18\x05 \x01(\x06R\x05payer\x12\x17\n" +
 	"\ais_read\x18\x06 \x01(\bR\x06isRead\x12\x14\n" +
-	"\x05limit\x18\a \x01(\tR\x05limit\x12\x16\n" +
-	"\x06blocks\x18\b \x01(\bR\x06blocks\"\x96\x01\n" +
+	"\x05limit\x18\a \x01(\tR\x05limit\x12-\n" +
+	"\x06policy\x18\b \x01(\x0e2\x15.shoal.v1.QueuePolicyR\x06policy\"\x96\x01\n" +
 	"\aStarved\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x18\n" +
 	"\afilters\x18\x02 \x03(\tR\afilters\x12\x14\n" +
@@ -7178,20 +7178,21 @@ var file_peer_proto_goTypes = []any{
 	(*Message)(nil),                // 74: shoal.v1.Message
 	(*Pick)(nil),                   // 75: shoal.v1.Pick
 	(*ReceiveRule)(nil),            // 76: shoal.v1.ReceiveRule
-	(Refusal)(0),                   // 77: shoal.v1.Refusal
-	(*Transfer)(nil),               // 78: shoal.v1.Transfer
-	(*SetBan)(nil),                 // 79: shoal.v1.SetBan
-	(*ChangeUsers)(nil),            // 80: shoal.v1.ChangeUsers
-	(*OwnerEntries)(nil),           // 81: shoal.v1.OwnerEntries
-	(*ConnectorState)(nil),         // 82: shoal.v1.ConnectorState
-	(*ConnectorEntry)(nil),         // 83: shoal.v1.ConnectorEntry
-	(*QueueLimits)(nil),            // 84: shoal.v1.QueueLimits
-	(*Subscription)(nil),           // 85: shoal.v1.Subscription
-	(*HistoryUnread)(nil),          // 86: shoal.v1.HistoryUnread
-	(*HistoryReplay)(nil),          // 87: shoal.v1.HistoryReplay
-	(*Owner)(nil),                  // 88: shoal.v1.Owner
-	(*HistoryReaders)(nil),         // 89: shoal.v1.HistoryReaders
-	(*GiveUp)(nil),                 // 90: shoal.v1.GiveUp
+	(QueuePolicy)(0),               // 77: shoal.v1.QueuePolicy
+	(Refusal)(0),                   // 78: shoal.v1.Refusal
+	(*Transfer)(nil),               // 79: shoal.v1.Transfer
+	(*SetBan)(nil),                 // 80: shoal.v1.SetBan
+	(*ChangeUsers)(nil),            // 81: shoal.v1.ChangeUsers
+	(*OwnerEntries)(nil),           // 82: shoal.v1.OwnerEntries
+	(*ConnectorState)(nil),         // 83: shoal.v1.ConnectorState
+	(*ConnectorEntry)(nil),         // 84: shoal.v1.ConnectorEntry
+	(*QueueLimits)(nil),            // 85: shoal.v1.QueueLimits
+	(*Subscription)(nil),           // 86: shoal.v1.Subscription
+	(*HistoryUnread)(nil),          // 87: shoal.v1.HistoryUnread
+	(*HistoryReplay)(nil),          // 88: shoal.v1.HistoryReplay
+	(*Owner)(nil),                  // 89: shoal.v1.Owner
+	(*HistoryReaders)(nil),         // 90: shoal.v1.HistoryReaders
+	(*GiveUp)(nil),                 // 91: shoal.v1.GiveUp
 }
 var file_peer_proto_depIdxs = []int32{
 	73, // 0: shoal.v1.AppendReply.answer:type_name -> shoal.v1.BatchAnswer
@@ -7213,55 +7214,56 @@ var file_peer_proto_depIdxs = []int32{
 	15, // 16: shoal.v1.Slowdown.stops:type_name -> shoal.v1.Stop
 	14, // 17: shoal.v1.Slowdown.progress:type_name -> shoal.v1.ReaderProgress
 	76, // 18: shoal.v1.Stop.rules:type_name -> shoal.v1.ReceiveRule
-	76, // 19: shoal.v1.Starved.rules:type_name -> shoal.v1.ReceiveRule
-	77, // 20: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
-	74, // 21: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
-	78, // 22: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
-	0,  // 23: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
-	79, // 24: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
-	80, // 25: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
-	66, // 26: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
-	38, // 27: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
-	37, // 28: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
-	36, // 29: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
-	67, // 30: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
-	81, // 31: shoal.v1.SessionsReply.owners:type_name -> shoal.v1.OwnerEntries
-	38, // 32: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
-	82, // 33: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
-	83, // 34: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
-	84, // 35: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
-	85, // 36: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
-	86, // 37: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
-	84, // 38: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
-	87, // 39: shoal.v1.SessionInfo.history_replay:type_name -> shoal.v1.HistoryReplay
-	50, // 40: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
-	41, // 41: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
-	85, // 42: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
-	46, // 43: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
-	50, // 44: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
-	53, // 45: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
-	88, // 46: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
-	55, // 47: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
-	88, // 48: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
-	58, // 49: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
-	58, // 50: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
-	70, // 51: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
-	89, // 52: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
-	89, // 53: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
-	1,  // 54: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
-	90, // 55: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
-	68, // 56: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
-	69, // 57: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
-	69, // 58: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
-	90, // 59: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
-	74, // 60: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
-	71, // 61: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
-	72, // 62: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	77, // 19: shoal.v1.Stop.policy:type_name -> shoal.v1.QueuePolicy
+	76, // 20: shoal.v1.Starved.rules:type_name -> shoal.v1.ReceiveRule
+	78, // 21: shoal.v1.ForwardReply.refusal:type_name -> shoal.v1.Refusal
+	74, // 22: shoal.v1.RetainedReply.messages:type_name -> shoal.v1.Message
+	79, // 23: shoal.v1.TransferRequest.transfer:type_name -> shoal.v1.Transfer
+	0,  // 24: shoal.v1.ReconfigureRequest.change:type_name -> shoal.v1.ReconfigureRequest.Change
+	80, // 25: shoal.v1.OperateRequest.set_ban:type_name -> shoal.v1.SetBan
+	81, // 26: shoal.v1.OperateRequest.users:type_name -> shoal.v1.ChangeUsers
+	66, // 27: shoal.v1.SessionsRequest.queue:type_name -> shoal.v1.QueueRequest
+	38, // 28: shoal.v1.SessionsReply.sessions:type_name -> shoal.v1.SessionInfo
+	37, // 29: shoal.v1.SessionsReply.connectors:type_name -> shoal.v1.ConnectorInfo
+	36, // 30: shoal.v1.SessionsReply.topics:type_name -> shoal.v1.QueueTopics
+	67, // 31: shoal.v1.SessionsReply.queue:type_name -> shoal.v1.QueueReply
+	82, // 32: shoal.v1.SessionsReply.owners:type_name -> shoal.v1.OwnerEntries
+	38, // 33: shoal.v1.ConnectorInfo.session:type_name -> shoal.v1.SessionInfo
+	83, // 34: shoal.v1.ConnectorInfo.state:type_name -> shoal.v1.ConnectorState
+	84, // 35: shoal.v1.ConnectorInfo.entries:type_name -> shoal.v1.ConnectorEntry
+	85, // 36: shoal.v1.SessionInfo.limits:type_name -> shoal.v1.QueueLimits
+	86, // 37: shoal.v1.SessionInfo.list:type_name -> shoal.v1.Subscription
+	87, // 38: shoal.v1.SessionInfo.unread:type_name -> shoal.v1.HistoryUnread
+	85, // 39: shoal.v1.SessionInfo.user_limits:type_name -> shoal.v1.QueueLimits
+	88, // 40: shoal.v1.SessionInfo.history_replay:type_name -> shoal.v1.HistoryReplay
+	50, // 41: shoal.v1.ClientsRequest.list:type_name -> shoal.v1.Connection
+	41, // 42: shoal.v1.ClientsReply.clients:type_name -> shoal.v1.ClientInfo
+	86, // 43: shoal.v1.ClientInfo.subscriptions:type_name -> shoal.v1.Subscription
+	46, // 44: shoal.v1.RegistersReply.registers:type_name -> shoal.v1.RegisterInfo
+	50, // 45: shoal.v1.TakeoverRequest.list:type_name -> shoal.v1.Connection
+	53, // 46: shoal.v1.AwaitRequest.list:type_name -> shoal.v1.AwaitQuestion
+	89, // 47: shoal.v1.AwaitReply.former:type_name -> shoal.v1.Owner
+	55, // 48: shoal.v1.AwaitReply.answers:type_name -> shoal.v1.AwaitAnswer
+	89, // 49: shoal.v1.AwaitAnswer.former:type_name -> shoal.v1.Owner
+	58, // 50: shoal.v1.HelloRequest.promise:type_name -> shoal.v1.Promise
+	58, // 51: shoal.v1.HelloReply.promise:type_name -> shoal.v1.Promise
+	70, // 52: shoal.v1.HelloReply.space:type_name -> shoal.v1.DiskSpace
+	90, // 53: shoal.v1.HoldReply.readers:type_name -> shoal.v1.HistoryReaders
+	90, // 54: shoal.v1.CopyRequest.readers:type_name -> shoal.v1.HistoryReaders
+	1,  // 55: shoal.v1.QueueRequest.action:type_name -> shoal.v1.QueueRequest.Action
+	91, // 56: shoal.v1.QueueRequest.oldest:type_name -> shoal.v1.GiveUp
+	68, // 57: shoal.v1.QueueReply.messages:type_name -> shoal.v1.QueuedMessage
+	69, // 58: shoal.v1.QueueReply.removed:type_name -> shoal.v1.QueueRange
+	69, // 59: shoal.v1.QueueReply.missing:type_name -> shoal.v1.QueueRange
+	91, // 60: shoal.v1.QueueReply.oldest:type_name -> shoal.v1.GiveUp
+	74, // 61: shoal.v1.QueuedMessage.message:type_name -> shoal.v1.Message
+	71, // 62: shoal.v1.DiskSpace.shards:type_name -> shoal.v1.ShardSpace
+	72, // 63: shoal.v1.ShardSpace.histories:type_name -> shoal.v1.HistorySpace
+	64, // [64:64] is the sub-list for method output_type
+	64, // [64:64] is the sub-list for method input_type
+	64, // [64:64] is the sub-list for extension type_name
+	64, // [64:64] is the sub-list for extension extendee
+	0,  // [0:64] is the sub-list for field type_name
 }
 
 func init() { file_peer_proto_init() }

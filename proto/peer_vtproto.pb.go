@@ -1261,13 +1261,8 @@ func (m *Stop) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
-	if m.Blocks {
-		i--
-		if m.Blocks {
-			dAtA[i] = 1
-		} else {
-			dAtA[i] = 0
-		}
+	if m.Policy != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Policy))
 		i--
 		dAtA[i] = 0x40
 	}
@@ -3028,8 +3023,8 @@ func (m *Stop) SizeVT() (n int) {
 	if l > 0 {
 		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
 	}
-	if m.Blocks {
-		n += 2
+	if m.Policy != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Policy))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -7002,9 +6997,9 @@ func (m *Stop) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 			iNdEx = postIndex
 		case 8:
 			if wireType != 0 {
-				return fmt.Errorf("proto: wrong wireType = %d for field Blocks", wireType)
+				return fmt.Errorf("proto: wrong wireType = %d for field Policy", wireType)
 			}
-			var v int
+			m.Policy = 0
 			for shift := uint(0); ; shift += 7 {
 				if shift >= 64 {
 					return protohelpers.ErrIntOverflow
@@ -7014,12 +7009,11 @@ func (m *Stop) unmarshalVTDepth(dAtA []byte, dEpTh int) error {
 				}
 				b := dAtA[iNdEx]
 				iNdEx++
-				v |= int(b&0x7F) << shift
+				m.Policy |= QueuePolicy(b&0x7F) << shift
 				if b < 0x80 {
 					break
 				}
 			}
-			m.Blocks = bool(v != 0)
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

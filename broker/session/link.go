@@ -63,6 +63,8 @@ var (
 type FullQueue struct {
 	// Client has the queue. Limit is a configuration key.
 	Client, Limit string
+	// Rejects: the queue has the policy reject, and is at the total of its tenant or stands for a history.
+	Rejects bool
 	// HoldsOthers: behind the message that waits are some for which there is room.
 	HoldsOthers bool
 }

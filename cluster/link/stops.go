@@ -48,14 +48,14 @@ func (l *Link) checkStops(p *publish, t *directory.Targets) error {
 	var read []*shoalpb.Stop
 	for stop := range table.Matching(stops.Publish{Message: p.m, Payer: l.payer, TakesOutbox: p.received}, t) {
 		if !stop.IsRead {
-			return session.FullQueue{Client: stop.Client, Limit: stop.Limit}
+			return fullQueue(stop)
 		}
 		read = append(read, stop)
 	}
 	if len(read) == 0 || p.hasCredit {
 		return nil
 	}
-	full := session.FullQueue{Client: read[0].Client, Limit: read[0].Limit}
+	full := fullQueue(read[0])
 	if table.Names(l.client) {
 		p.hasCredit = l.breaksCycle(read) || l.durable != nil && l.spendCredit()
 	} else if l.waitsFor(full) {
@@ -65,6 +65,10 @@ func (l *Link) checkStops(p *publish, t *directory.Targets) error {
 		return nil
 	}
 	return full
+}
+
+func fullQueue(s *shoalpb.Stop) session.FullQueue {
+	return session.FullQueue{Client: s.Client, Limit: s.Limit, Rejects: s.Policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT}
 }
 
 // breaksCycle reports whether a client with a full queue passes these stops, because the node does not read its acknowledgements.

@@ -106,6 +106,9 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 	l.shard.replica.Read(func(m *Machine) {
 		now := max(l.shard.replica.Clock().Now(), m.Clock())
 		own, memory, x.nowMs = m.QueueUsage(), memoryOf(m), now
+		if own.Used > 0 {
+			memory.Owners = m.LargestOwners()
+		}
 		for client := range m.Inherited() {
 			addForecast(&x.inherited, session.QueueForecast{Client: client})
 		}
@@ -149,7 +152,7 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 		x.disk.isAuto = slices.MaxFunc(x.queues, func(a, b shard.QueueLevel) int { return a.TailBytes - b.TailBytes }).IsAuto
 	}
 	slices.SortFunc(x.queues, func(a, b shard.QueueLevel) int { return strings.Compare(a.Client, b.Client) }) // among equals, always name the same
-	most := own.Budget
+	most, ofOwner := own.Budget, uint64(math.MaxUint64)
 	if memory.Total = l.shard.config.maxQueued(); len(x.queues) > 0 && memory.Total > 0 {
 		others := l.usage.others(ctx, l.shard.replica.ID())
 		if most = memory.MaxBudget(others); !slices.Contains(others.Used, nil) {
@@ -158,9 +161,18 @@ func (l *Lead) measureQueues(ctx context.Context, t *trends) (x queueLevels) {
 				all.Used += *used
 			}
 			x.clusterUsed, x.clusterLeft, x.partLeft = all.Used, all.Left(memory.Total), own.Left(memory.Part)
+			if slices.ContainsFunc(x.queues, func(q shard.QueueLevel) bool { return q.IsAuto }) {
+				for _, o := range memory.Owners {
+					_, growth, _ := memory.OwnerGrowth(o, others)
+					ofOwner = min(ofOwner, growth)
+				}
+			}
+			if ofOwner < x.clusterLeft { // an owner is stopped, whatever part this shard has
+				x.clusterLeft, x.partLeft = ofOwner, 0
+			}
 		}
 	}
-	x.used, x.left = own.Used, own.Left(most)
+	x.used, x.left = own.Used, min(own.Left(most), ofOwner)
 	return x
 }
 

@@ -42,7 +42,7 @@ func (l *Lead) runStops(ctx context.Context) {
 		}
 		var again <-chan time.Time
 		if some || stops.HasOwn {
-			task.Pause(ctx, stopsMinInterval+4*took) // a long list holds up apply
+			task.Pause(ctx, max(stopsMinInterval-began.Sub(toldAt), 0)+4*took) // a long list holds up apply
 			again = time.After(every)
 		}
 		select {

@@ -117,20 +117,23 @@ func (p *MemoryPlanner) Next(own Memory, others OtherShards) *shoalpb.Budget {
 	return &shoalpb.Budget{Queued: budget, Reclaim: reclaim, Owners: owners}
 }
 
-// budgetsOfOwners applies the rule of the disks: in all shards together, an owner may have ownerFactor times what is free. Each
-// shard gets a part of what the owner may still take. One that has less than is free is far from that, and needs no budget.
-func (m Memory) budgetsOfOwners(others OtherShards) (list []*shoalpb.OwnerEntries) {
-	free := less(m.Total, m.Used)
+// OwnerGrowth returns how much one of Owners has in all shards, and how much more it may take. As on disk, it may have ownerFactor
+// times what is free.
+func (m Memory) OwnerGrowth(o *shoalpb.OwnerEntries, others OtherShards) (owned, growth, free uint64) {
+	owned, free = o.Entries, less(m.Total, m.Used)
 	for _, used := range others.known() {
 		free = less(free, used)
 	}
+	for _, other := range others.Owners {
+		owned += entriesOf(other, o.Owner)
+	}
+	return owned, less(ownerFactor*free, owned) / (1 + ownerFactor), free
+}
+
+// budgetsOfOwners gives this shard a part of what each owner may still take. One that has less than is free needs no budget yet.
+func (m Memory) budgetsOfOwners(others OtherShards) (list []*shoalpb.OwnerEntries) {
 	for _, o := range m.Owners {
-		owned := o.Entries
-		for _, other := range others.Owners {
-			owned += entriesOf(other, o.Owner)
-		}
-		if owned >= free {
-			growth := less(ownerFactor*free, owned) / (1 + ownerFactor)
+		if owned, growth, free := m.OwnerGrowth(o, others); owned >= free {
 			part := max(uint64(float64(growth)*float64(o.Entries)/float64(owned)), growth/uint64(len(others.Used)+1))
 			list = append(list, &shoalpb.OwnerEntries{Owner: o.Owner, Entries: o.Entries + part})
 		}

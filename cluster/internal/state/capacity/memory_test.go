@@ -1,6 +1,11 @@
 package capacity
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // TestMemoryPlanner follows one of three shards that may have 96,000 entries together. -1 is a shard that gives no answer.
 func TestMemoryPlanner(t *testing.T) {
@@ -62,6 +67,19 @@ func TestMemoryPlanner(t *testing.T) {
 			if budget != s.budget || got.GetReclaim() != s.reclaim {
 				t.Errorf("%s, step %d: budget %d, reclaims %d; want %d, %d", name, i, budget, got.GetReclaim(), s.budget, s.reclaim)
 			}
+		}
+	}
+}
+
+// TestOwnerGetsFourFifthsOfAllShards: each shard alone sees an owner that has less than is free.
+func TestOwnerGetsFourFifthsOfAllShards(t *testing.T) {
+	const total, shards = 60_000, 6
+	for each, want := range map[uint64]uint64{4000: 0, 6000: 8000, 8000: 8000, 9000: 9000} {
+		owners := []*shoalpb.OwnerEntries{{Owner: 7, Entries: each}}
+		others := OtherShards{Used: slices.Repeat([]*uint64{&each}, shards-1), Owners: slices.Repeat([][]*shoalpb.OwnerEntries{owners}, shards-1)}
+		budget := new(MemoryPlanner).Next(Memory{Total: total, Part: total / shards, Used: each, Budget: 1, Owners: owners}, others)
+		if got := entriesOf(budget.Owners, 7); got != want {
+			t.Errorf("with %d in each shard it may have %d, want %d", each, got, want)
 		}
 	}
 }

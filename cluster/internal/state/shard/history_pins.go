@@ -125,6 +125,7 @@ func (m *machine) ReaderPins(now uint64) (list []*shoalpb.HistoryPin) {
 	}
 	for _, p := range list {
 		s := m.sessions.byClient[p.Client]
+		p.Rejects = s.queue.Policy() == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
 		if p.AwayMs, p.Payer = m.handle(s).AwayMs(now), m.userHashOf(s); len(s.subs) == 0 {
 			for _, sub := range s.readers() {
 				p.Filters = append(p.Filters, sub.Filter)
@@ -169,7 +170,7 @@ func awayMs(p *shoalpb.HistoryPin, now uint64) uint64 {
 func isSameReader(p, q *shoalpb.HistoryPin, now uint64) bool {
 	const tolerance = 60_000
 	a, b := awayMs(p, now), awayMs(q, now)
-	return p.Client == q.Client && p.Payer == q.Payer && slices.Equal(p.Filters, q.Filters) &&
+	return p.Client == q.Client && p.Payer == q.Payer && p.Rejects == q.Rejects && slices.Equal(p.Filters, q.Filters) &&
 		(a == 0) == (b == 0) && max(a, b)-min(a, b) < tolerance
 }
 
@@ -241,7 +242,10 @@ func (m *machine) historyStops(now uint64) (list []*shoalpb.Stop, queues []Stopp
 	for _, h := range m.histories.list {
 		if limit, isOverfull := m.shortageOf(h); limit != "" {
 			p := h.pin.row
-			list = append(list, &shoalpb.Stop{Client: p.Client, Filters: h.state.Definition.Filters, Limit: string(limit), IsRead: p.AwayMs == 0 && !isOverfull})
+			stop := &shoalpb.Stop{Client: p.Client, Filters: h.state.Definition.Filters, Limit: string(limit), IsRead: p.AwayMs == 0 && !isOverfull}
+			if list = append(list, stop); p.Rejects {
+				stop.Policy = shoalpb.QueuePolicy_QUEUE_POLICY_REJECT
+			}
 			unread := names.Count(h.state, max(p.Offset, h.spool.Cursor()), h.spool.End())
 			queues = append(queues, StoppingQueue{
 				Client: p.Client, Limit: limit, Payer: p.Payer, Filters: p.Filters, Messages: int(unread), Bytes: h.unreadBytes(), AwayMs: awayMs(p, now),

@@ -136,7 +136,7 @@ func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 			continue
 		}
 		isStuck := isOverfull && s.stillSince != 0 && now > uint64(s.stillSince)*1000+stuckMs
-		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: m.fillingRules(s), Blocks: s.queue.Blocks()}
+		stop := &shoalpb.Stop{Client: client, Limit: string(limit), IsRead: s.attached() && !isStuck, Rules: m.fillingRules(s), Policy: s.queue.Policy()}
 		if isOwn {
 			stop.Payer = m.payerOf(s).User
 		}
@@ -183,18 +183,19 @@ type namedFilter struct {
 	filter string
 	payer  uint64
 	isRead bool
+	policy shoalpb.QueuePolicy
 }
 
 // add gives stop the filters of s, and lists it.
 func (l *stopList) add(s *session, stop *shoalpb.Stop) {
-	noLocal := &shoalpb.Stop{Client: stop.Client, Limit: stop.Limit, IsRead: stop.IsRead, Rules: stop.Rules, Payer: stop.Payer, Blocks: stop.Blocks, NoLocal: true}
+	noLocal := &shoalpb.Stop{Client: stop.Client, Limit: stop.Limit, IsRead: stop.IsRead, Rules: stop.Rules, Payer: stop.Payer, Policy: stop.Policy, NoLocal: true}
 	isWatched := stop.IsRead && len(l.progress) < maxReaders && l.m.roleOf(s) == backlog.Client
 	if isWatched {
 		l.progress = append(l.progress, &shoalpb.ReaderProgress{Client: s.client, Finished: s.queue.Finished()})
 	}
 	for _, sub := range s.subs {
 		name := sub.filter.name
-		switch key := (namedFilter{name, stop.Payer, stop.IsRead}); {
+		switch key := (namedFilter{name, stop.Payer, stop.IsRead, stop.Policy}); {
 		case l.named[key] && !isWatched, !l.fills(sub, stop.Payer != 0):
 		case sub.options&optNoLocal != 0:
 			noLocal.Filters = append(noLocal.Filters, name)

@@ -136,7 +136,7 @@ func (l *stopList) addTenants(full []*session) {
 		if l.bytes > stopsBytes {
 			return
 		}
-		stop := &shoalpb.Stop{Client: s.client, Limit: string(shoalpb.LimitTenant), IsRead: s.attached(), Payer: l.m.payerOf(s).User}
+		stop := &shoalpb.Stop{Client: s.client, Limit: string(shoalpb.LimitTenant), IsRead: s.attached(), Payer: l.m.payerOf(s).User, Policy: s.queue.Policy()}
 		if !s.attached() {
 			offline[stop.Payer]++
 		}

@@ -64,7 +64,7 @@ func TestStopOfANodeHoldsOnlyForItsSubscribers(t *testing.T) {
 }
 
 func TestBlockBesideThePreviousRelease(t *testing.T) {
-	own := &shoalpb.Slowdown{Stops: []*shoalpb.Stop{{Client: "auto", Filters: []string{"a"}}, {Client: "block", Filters: []string{"b"}, Blocks: true}}}
+	own := &shoalpb.Slowdown{Stops: []*shoalpb.Stop{{Client: "auto", Filters: []string{"a"}}, {Client: "block", Filters: []string{"b"}, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK}}}
 	sent := ForPrevious(own)
 	if len(own.Subscribers) > 0 || len(sent.Subscribers) != 1 || !proto.Equal(sent.Subscribers[0], &shoalpb.Starved{Client: "block", Filters: []string{"b"}, Blocks: true}) {
 		t.Errorf("it sends %v", sent)

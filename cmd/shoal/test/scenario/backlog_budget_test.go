@@ -64,7 +64,11 @@ func TestFullDiskBudget(t *testing.T) {
 				if blocks := policy == "block"; (lost == 0) != blocks || (m.answered < m.sent) != blocks || (m.rejected > 0) != (policy == "reject") {
 					t.Fatalf("%d are lost: %+v", lost, m)
 				}
-				if out, _ := shoal(p, "health"); !strings.Contains(out, `The queue is full for client "app" (max-backlog-bytes)`) {
+				state := "is full"
+				if policy == "block" {
+					state = "has no room"
+				}
+				if out, _ := shoal(p, "health"); !strings.Contains(out, "The queue "+state+` for client "app" (max-backlog-bytes)`) {
 					t.Error(out)
 				}
 				if policy == "drop-oldest" {

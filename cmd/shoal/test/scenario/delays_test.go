@@ -195,7 +195,7 @@ func TestExplainNamesWhatHoldsAClientBack(t *testing.T) {
 			p.Machine.Disk.Fill()
 			time.Sleep(10 * time.Second)
 			c.Write(&packet.Publish{Topic: []byte("t"), QoS: 1, PacketID: 1})
-		}, explain.PublishRefused, "disk space"},
+		}, explain.HeldBack, "disk space"},
 		"slow reader": {"", func(p *node, c *mqtttest.Client) {
 			c.Subscribe("t", 1)
 			newMeter(p, "t", 500_000).publish(16)

@@ -202,3 +202,16 @@ func TestRestoreKeepsAllOfAnUnreadHistory(t *testing.T) {
 		expectReadings(t, p, "app", 0, acknowledged)
 	})
 }
+
+func TestReaderWithRejectMakesNobodyWait(t *testing.T) {
+	skipIfShort(t)
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--queue-overflow=reject", littleDisk)
+		expectOutput(t, p, "", "history", "add", "h", "--topic=t/#", "--max-age=30d")
+		leaveSubscribed(p, "app", wholeHistory)
+		m := noisyMeter(p, "t/a")
+		if m.publishUntilRefused(overflowing); m.rejected == 0 {
+			t.Errorf("%d of %d readings are answered, and none is refused", m.answered, m.sent)
+		}
+	})
+}

@@ -85,12 +85,16 @@ func TestHarmOfAPinnedDiskIsReported(t *testing.T) {
 				if want := fmt.Sprint("0-", m.answered-1); runsOf(read) != want {
 					t.Errorf("the connected reader gets %s, want %s", runsOf(read), want)
 				}
-				expectNamed("queue_full", "max-backlog-bytes", "greedy0")
+				full := "queue_full"
+				if policy == "block" {
+					full = "publishers_stopped"
+				}
+				expectNamed(full, "max-backlog-bytes", "greedy0")
 				expectNamed("history_shortened", "the disks have no room", "h")
 
 				if policy == "block" {
 					expectOutput(t, p, "No message was lost", "cluster", "drops")
-					expectNamed("queue_full", "max-backlog-bytes", apps...)
+					expectNamed(full, "max-backlog-bytes", apps...)
 					expectOutput(t, p, "", "session", "delete", "greedy0")
 					if _, err := m.conn.Receive(2 * untilCheckpoint); err != nil {
 						t.Errorf("the publisher still waits without the greedy session: %+v", p.Health().Check(p.Context()).Problems)

@@ -36,11 +36,11 @@ type totalsCluster struct {
 	t *testing.T
 }
 
-func runWithTotals(t *testing.T, limits *shoalpb.TenantLimits, test func(*testing.T, totalsCluster)) {
+func runWithTotals(t *testing.T, limits *shoalpb.TenantLimits, test func(*testing.T, totalsCluster), config ...string) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := totalsCluster{servertest.NewCluster(t, servertest.Options{
 			Founders: 3, Flags: []string{"--shards=3"},
-			Config: "listeners: [{name: acme, addr: ':1884', tenant: acme}, {name: globex, addr: ':1885', tenant: globex}]\n",
+			Config: "listeners: [{name: acme, addr: ':1884', tenant: acme}, {name: globex, addr: ':1885', tenant: globex}]\n" + strings.Join(config, ""),
 		}).Start(), t}
 		c.AddTenants("acme", "globex")
 		c.limit(limits)
@@ -326,7 +326,31 @@ func TestTenantRetainedTotal(t *testing.T) {
 }
 
 // TestTenantBacklogTotal: only the tenant's own publishers are stopped, and all that was acknowledged arrives.
+func TestMQTT5WaitsAtATenantsTotal(t *testing.T) {
+	runWithTotals(t, &shoalpb.TenantLimits{MaxBacklogBytes: 1}, func(t *testing.T, c totalsCluster) {
+		reader := c.connect(0, limitedPort, "r", packet.CodeSuccess, keptSession...)
+		reader.Subscribe("t", 1)
+		reader.Disconnect()
+		client := c.connect(1, limitedPort, "p", packet.CodeSuccess)
+		client.Publish("t", "1", 1)
+		time.Sleep(countsSpread)
+		client.Write(&packet.Publish{Topic: []byte("t"), Payload: []byte("2"), QoS: 1, PacketID: 9})
+		time.Sleep(time.Minute)
+		client.ExpectNothing()
+		reader = c.connect(2, limitedPort, "r", packet.CodeSuccess, keptSession...)
+		reader.ExpectPublish("t", "1")
+		reader.ExpectPublish("t", "2")
+		client.ExpectAck(packet.TypePuback, 9, packet.CodeSuccess)
+	})
+}
+
 func TestTenantBacklogTotal(t *testing.T) {
+	for name, config := range map[string]string{"refuse": refusingLimits, "reject": "queue-overflow: reject"} {
+		t.Run(name, func(t *testing.T) { testTenantBacklogTotal(t, config) })
+	}
+}
+
+func testTenantBacklogTotal(t *testing.T, config string) {
 	const total = 100 << 10
 	runWithTotals(t, &shoalpb.TenantLimits{MaxBacklogBytes: total}, func(t *testing.T, c totalsCluster) {
 		readers, padding := []string{"a", "b", "c", "d"}, strings.Repeat(" ", 1000)
@@ -357,7 +381,7 @@ func TestTenantBacklogTotal(t *testing.T) {
 		if u := c.usage(0); u.QueuedBytes != 0 || u.SentMessages != uint64(count*len(readers)) || sendForCode(client, "t", "", false).Failed() {
 			t.Errorf("when all is read: %+v", u)
 		}
-	})
+	}, config)
 }
 
 // TestTenantTrafficSurvives: the counters outlast a kill, a lost disk and a stop of all nodes, but not their tenant.
@@ -498,5 +522,5 @@ func TestNoisyTenantCostsNothing(t *testing.T) {
 				t.Errorf("the noise has not reached its %s: %+v", limit, u)
 			}
 		}
-	})
+	}, refusingLimits)
 }
