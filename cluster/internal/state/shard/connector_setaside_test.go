@@ -152,6 +152,11 @@ func TestRejectedMessagesGiveUpTheirDisk(t *testing.T) {
 		t.Fatal("with a full budget:", full)
 	}
 	c.add(250)
+	for _, h := range holdingsOf(c.m) {
+		if h.Client != testConnector {
+			c.evict(h.Client, 1000)
+		}
+	}
 	if i := c.info(); i.Session.Queued != 250 || i.SetAside >= full.SetAside || i.SetAside+i.SetAsideDropped != 1000 {
 		t.Fatal("after good messages:", i)
 	}

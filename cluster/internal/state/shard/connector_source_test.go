@@ -21,7 +21,7 @@ type sourceFixture struct {
 
 func newSourceFixture(t testing.TB) *sourceFixture {
 	f := &sourceFixture{historyFixture: newHistoryFixture(t, definition("h", 0, 1<<20, "#"))}
-	f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 1 << 20}})
+	f.propose(roomOf(1 << 20))
 	f.do(&shoalpb.Command{Connector: &shoalpb.ConnectorCommand{
 		Client: testConnector, Action: shoalpb.ConnectorCommand_ACTION_CREATE, Payer: 1, Filters: []string{"#"}, History: &shoalpb.HistoryCursor{Name: "h"},
 	}})

@@ -69,7 +69,7 @@ func TestLateRefillBringsNoErasedMessage(t *testing.T) {
 
 // TestErasedExchangeKeepsItsEntry: the client may wait for the PUBREL, and must never get the empty message that takes the place.
 func TestErasedExchangeKeepsItsEntry(t *testing.T) {
-	f := newSpillFixture(t, Limits{}, 0)
+	f := newSpillFixture(t, Limits{}, 1<<30)
 	f.subscribe("c", f.open("c"), "t", 2)
 	f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t", Qos: 2, Payload: []byte("secret")}}})
 	entry := func() *queue.Ref { return f.m.sessions.byClient["c"].queue.Find(1) }

@@ -128,7 +128,7 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 // TestBlockingIsKnownAtOnce: publishers wait for a queue that is full after a restart, or because its limit was lowered,
 // before it gets another message.
 func TestBlockingIsKnownAtOnce(t *testing.T) {
-	f := newSpillFixture(t, Limits{}, 0)
+	f := newSpillFixture(t, Limits{}, 1<<30)
 	f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK})
 	f.publish("t", 10)
 	expect := func(when string, want int) {
@@ -147,7 +147,7 @@ func TestBlockingIsKnownAtOnce(t *testing.T) {
 // TestBlockingAgainWakesTheLeader: a larger budget frees the publishers of a queue without changing it. If one entry then
 // fills the queue again, they must be held back again, or it drops their next messages.
 func TestBlockingAgainWakesTheLeader(t *testing.T) {
-	f := newSpillFixture(t, Limits{Queued: 1000}, 0)
+	f := newSpillFixture(t, Limits{Queued: 1000}, 1<<30)
 	f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK})
 	for len(stopsOf(f.m)) == 0 {
 		f.publish("t", 1)

@@ -103,7 +103,7 @@ func readerOf(name, filter string) *shoalpb.Subscription {
 type historyFixture struct{ *spillFixture }
 
 func newHistoryFixture(t testing.TB, list ...*shoalpb.HistoryDefinition) historyFixture {
-	f := historyFixture{newSpillFixture(t, Limits{BlockBytes: 40, PartBytes: 100}, 0)}
+	f := historyFixture{newSpillFixture(t, Limits{BlockBytes: 40, PartBytes: 100}, 1<<30)}
 	for _, d := range list {
 		if a := f.do(historyCommand(shoalpb.HistoryCommand_ACTION_ADD, d)); a.GetSubscribe() == nil {
 			t.Fatal("no history is added:", a)

@@ -49,7 +49,7 @@ func TestHistoryReplayTakesEachPageOnce(t *testing.T) {
 // TestHistoryReplayMakesCopiesAsForLiveMessages: but a Shared Subscription counts as a plain one, and other sessions get nothing.
 func TestHistoryReplayMakesCopiesAsForLiveMessages(t *testing.T) {
 	for separate, want := range map[bool]string{false: "x[1 2]", true: "x[] x[1] x[2]"} {
-		f := historyFixture{newSpillFixture(t, Limits{SeparateCopies: separate}, 0)}
+		f := historyFixture{newSpillFixture(t, Limits{SeparateCopies: separate}, 1<<30)}
 		f.do(historyCommand(shoalpb.HistoryCommand_ACTION_ADD, definition("h", 0, 1<<20, "#")))
 		f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "t/a", Payload: []byte("x"), Qos: 1}}})
 		app, other := f.connect("app", nil), f.connect("other", nil)

@@ -135,16 +135,16 @@ func TestHistoryKeepsWhatItsLimitsAllow(t *testing.T) {
 	}
 }
 
-// TestLargestHistoryGivesWay: at the budget, a small history keeps everything.
-func TestLargestHistoryGivesWay(t *testing.T) {
+// TestEvictedHistoryGivesWay: it frees about what the leader says, and counts it. Another history keeps everything.
+func TestEvictedHistoryGivesWay(t *testing.T) {
 	f := newHistoryFixture(t, definition("large", 0, 1<<20, "#"), definition("small", 0, 1<<20, "rare"))
 	f.publish("rare", 10)
 	f.publish("often", 200)
 	f.restart()
-	const budget = 1000
-	f.propose(&shoalpb.Proposal{HistoryBudget: &shoalpb.HistoryBudget{Bytes: budget}})
-	f.restart()
 	f.publish("often", 50)
+	const budget = 1000
+	f.evict(f.m.findHistory("large").session.client, f.m.HistoryUsage().Used-budget)
+	f.restart()
 	large, small := f.info("large"), f.info("small")
 	if used := large.Bytes + small.Bytes; used > budget || used < budget-150 || small.Messages != 10 || large.State.RemovedForDisk+large.Messages != 260 {
 		t.Errorf("they have %v and %v", large, small)

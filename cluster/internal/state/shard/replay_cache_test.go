@@ -23,7 +23,7 @@ type fleet struct {
 }
 
 func newFleet(t *testing.T) *fleet {
-	return &fleet{newRoomFixture(t, Limits{HeadMessages: 4}), map[string]uint64{}}
+	return &fleet{newSpillFixture(t, Limits{HeadMessages: 4}, 1<<30), map[string]uint64{}}
 }
 
 func image(name string, fill byte) *shoalpb.Message {

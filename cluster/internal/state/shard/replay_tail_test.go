@@ -118,7 +118,7 @@ func (a *returningApp) lose() {
 	case 1:
 		a.propose(&shoalpb.Proposal{Cut: &shoalpb.Cut{Client: "app", BeforeMs: a.Uint64N(a.m.Clock() + 2)}})
 	default:
-		a.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 200 + a.Uint64N(600), Reclaim: 1000}})
+		a.evict("app", 200+a.Uint64N(800))
 	}
 }
 

@@ -13,12 +13,6 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-func newRoomFixture(t testing.TB, limits Limits) *spillFixture {
-	f := newSpillFixture(t, limits, 0)
-	f.room(&shoalpb.Room{})
-	return f
-}
-
 // room proposes r, with much room where it has 0.
 func (f *spillFixture) room(r *shoalpb.Room) {
 	if r.Capacity = 1 << 30; r.Limit == 0 {
@@ -76,7 +70,7 @@ func TestRandomWithRoom(t *testing.T) {
 // TestEvictionTakesTheOldest: it leaves one gap, frees about what it must, and spares the reserve.
 func TestEvictionTakesTheOldest(t *testing.T) {
 	for _, bytes := range []uint64{1, 700, 5000, 1 << 20} {
-		f := newRoomFixture(t, Limits{HeadMessages: 10, PartBytes: 500})
+		f := newSpillFixture(t, Limits{HeadMessages: 10, PartBytes: 500}, 1<<30)
 		f.away("app", "t", 1, &shoalpb.QueueLimits{Reserved: 100})
 		f.publish("t", 1000)
 		before := holdingsOf(f.m)[0].Stored
@@ -97,7 +91,7 @@ func TestQueuesStopAtTheirRoom(t *testing.T) {
 	} {
 		for _, head := range []uint64{5, 5000} {
 			for policy := range shoalpb.QueuePolicy(4) {
-				f := newRoomFixture(t, Limits{HeadMessages: head, PartBytes: 200})
+				f := newSpillFixture(t, Limits{HeadMessages: head, PartBytes: 200}, 1<<30)
 				f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: policy})
 				f.room(limits)
 				f.restart()
@@ -116,7 +110,7 @@ func TestQueuesStopAtTheirRoom(t *testing.T) {
 
 // TestPurgeFindsWhatHasExpired: also behind a message that stays.
 func TestPurgeFindsWhatHasExpired(t *testing.T) {
-	f := newRoomFixture(t, Limits{HeadMessages: 10, PartBytes: 100})
+	f := newSpillFixture(t, Limits{HeadMessages: 10, PartBytes: 100}, 1<<30)
 	f.away("app", "t", 1, nil)
 	var valid []int
 	for i := range 400 {
@@ -143,7 +137,7 @@ func TestPurgeFindsWhatHasExpired(t *testing.T) {
 // TestPurgeFindsWhatIsDenied: in the head and the tail, and only as long as the rules seem to hold.
 func TestPurgeFindsWhatIsDenied(t *testing.T) {
 	for _, change := range []string{"none", "subscribes to all", "receives one"} {
-		f := newRoomFixture(t, Limits{HeadMessages: 40, PartBytes: 200})
+		f := newSpillFixture(t, Limits{HeadMessages: 40, PartBytes: 200}, 1<<30)
 		conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "device", ExpiryS: neverExpires}}).Open.Conn
 		f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: "device", Conn: conn, Subscriptions: []*shoalpb.Subscription{
 			{Filter: "#", Qos: 1, ReceiveRules: []*shoalpb.ReceiveRule{{Filter: "command", Allow: true}, {}}}, {Filter: "command", Qos: 1},
@@ -179,7 +173,7 @@ func TestPurgeFindsWhatIsDenied(t *testing.T) {
 // TestSharedMessagesCountOnce: their size starts no tail, not even between messages for single devices.
 func TestSharedMessagesCountOnce(t *testing.T) {
 	const devices, chunks, size = 20, 200, 1000
-	f := newRoomFixture(t, Limits{HeadMessages: 10_000, HeadBytes: 10 * size})
+	f := newSpillFixture(t, Limits{HeadMessages: 10_000, HeadBytes: 10 * size}, 1<<30)
 	for i := range devices {
 		f.away(fmt.Sprint(i), "firmware", uint64(i), nil)
 		f.away(fmt.Sprint(i), fmt.Sprint(i), uint64(i), nil)
@@ -215,7 +209,7 @@ func TestCrowdLeavesATail(t *testing.T) {
 		"in turn":    func(f *spillFixture, n int) { f.publish(fmt.Sprint(n/each), 1) },
 	} {
 		for _, users := range []int{1, devices} {
-			f := newRoomFixture(t, Limits{Queued: 24_000, HeadMessages: 4096, Tails: 16})
+			f := newSpillFixture(t, Limits{Queued: 24_000, HeadMessages: 4096, Tails: 16}, 1<<30)
 			for i := range devices {
 				f.away(fmt.Sprint(i), "all", uint64(i%users), nil)
 				f.away(fmt.Sprint(i), fmt.Sprint(i), uint64(i%users), nil)
@@ -236,7 +230,7 @@ func TestCrowdLeavesATail(t *testing.T) {
 
 // TestMemoryBoundsFiles: the tail with the most of them pays, and the loss names that limit.
 func TestMemoryBoundsFiles(t *testing.T) {
-	f := newRoomFixture(t, Limits{HeadMessages: 2, PartBytes: 1, OpenBytes: 1000})
+	f := newSpillFixture(t, Limits{HeadMessages: 2, PartBytes: 1, OpenBytes: 1000}, 1<<30)
 	f.eff = &Effects{}
 	f.away("long", "l", 1, nil)
 	f.away("short", "s", 2, nil)
@@ -267,7 +261,7 @@ func TestLoadKeepsWhatWasDenied(t *testing.T) {
 
 // TestUsageNamesOldestMessage: the planner must know by how much a queue overshoots when it loses one whole message.
 func TestUsageNamesOldestMessage(t *testing.T) {
-	f := newRoomFixture(t, Limits{})
+	f := newSpillFixture(t, Limits{}, 1<<30)
 	f.away("app", "t", 1, nil)
 	f.padding = 5000
 	f.publish("t", 1)

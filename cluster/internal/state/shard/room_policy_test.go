@@ -30,7 +30,7 @@ func eachShortage(t *testing.T, jobs int, test func(t *testing.T, f *spillFixtur
 	for name, useUp := range shortages {
 		for policy := range shoalpb.QueuePolicy(4) {
 			t.Run(fmt.Sprint(name, " ", policy), func(t *testing.T) {
-				f := newRoomFixture(t, Limits{HeadMessages: 1000})
+				f := newSpillFixture(t, Limits{HeadMessages: 1000}, 1<<30)
 				f.away("a", jobShare, 7, &shoalpb.QueueLimits{Policy: policy})
 				for range jobs {
 					c := f.next("t")
@@ -94,7 +94,7 @@ func TestLeftoverKeepsPolicyAndOwner(t *testing.T) {
 // TestOwnerQuotaStopsItsQueues: but not those of others, nor one that has a quota of its own.
 func TestOwnerQuotaStopsItsQueues(t *testing.T) {
 	for policy := range shoalpb.QueuePolicy(4) {
-		f := newRoomFixture(t, Limits{HeadMessages: 50})
+		f := newSpillFixture(t, Limits{HeadMessages: 50}, 1<<30)
 		for client, owner := range map[string]uint64{"short": 1, "listed": 1, "other": 2} {
 			f.away(client, client, owner, &shoalpb.QueueLimits{Policy: policy})
 		}
@@ -115,7 +115,7 @@ func TestOwnerLeavesMemory(t *testing.T) {
 	const limit = 4000
 	for policy := range shoalpb.QueuePolicy(4) {
 		for _, head := range []uint64{50, 5000} {
-			f := newRoomFixture(t, Limits{Queued: limit, QueuedCountsTails: true, HeadMessages: head})
+			f := newSpillFixture(t, Limits{Queued: limit, QueuedCountsTails: true, HeadMessages: head}, 1<<30)
 			f.away("forgotten", "f", 1, &shoalpb.QueueLimits{Policy: policy})
 			f.away("app", "t", 2, &shoalpb.QueueLimits{Policy: policy})
 			for f.last < limit && len(stopsOf(f.m)) == 0 {
@@ -133,7 +133,7 @@ func TestOwnerLeavesMemory(t *testing.T) {
 func TestBlockTakesWhatIsInTransit(t *testing.T) {
 	for name, useUp := range shortages {
 		for _, head := range []uint64{5, 1 << 20} {
-			f := newRoomFixture(t, Limits{HeadMessages: head, Queued: 1 << 20})
+			f := newSpillFixture(t, Limits{HeadMessages: head, Queued: 1 << 20}, 1<<30)
 			f.away("app", "t", 1, &shoalpb.QueueLimits{Policy: policyBlock})
 			f.publish("t", 10)
 			useUp(f)

@@ -82,7 +82,7 @@ func TestConnectStampsTheRulesOfAnOlderRelease(t *testing.T) {
 // TestOtherRightsEndTheSparing: a client that connects with another token may read what was denied to it.
 func TestOtherRightsEndTheSparing(t *testing.T) {
 	for hash, want := range map[uint64]int{1: 8192, 3: 9000} {
-		f := newSpillFixture(t, Limits{Queued: 20_000}, 0)
+		f := newSpillFixture(t, Limits{Queued: 20_000}, 1<<30)
 		f.propose(&shoalpb.Proposal{RulesVersion: &shoalpb.RulesStamp{Version: 7}})
 		sub := &shoalpb.Subscription{Filter: "#", Qos: 1, ReceiveRules: []*shoalpb.ReceiveRule{{}}, RulesStamp: &shoalpb.RulesStamp{Version: 7, Hash: 1}}
 		for i := range 2 {
@@ -102,7 +102,7 @@ func TestOtherRightsEndTheSparing(t *testing.T) {
 // TestMarksOfOldRulesAreNotSpare: a client that has gained a topic subscribes again. Its backlog of that topic is allowed,
 // so it counts for the limit, and a new message pushes out only one.
 func TestMarksOfOldRulesAreNotSpare(t *testing.T) {
-	f := newSpillFixture(t, Limits{}, 0)
+	f := newSpillFixture(t, Limits{}, 1<<30)
 	subscribe := func(version uint64, allowed ...string) {
 		stamp := &shoalpb.RulesStamp{Version: version, Hash: version}
 		f.propose(&shoalpb.Proposal{RulesVersion: stamp})

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -120,7 +122,19 @@ func newSpillFixture(t testing.TB, limits Limits, budget uint64) *spillFixture {
 
 func (f *spillFixture) enable(limits Limits, budget uint64) {
 	f.propose(limits.Or(Limits{QueueMessages: shoalpb.NoLimit, QueueBytes: shoalpb.NoLimit}).Proposal())
-	f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: budget}})
+	f.propose(roomOf(budget))
+}
+
+// roomOf returns what the leader of the only shard proposes for a disk of so many bytes, as long as nobody has to pay.
+func roomOf(bytes uint64) *shoalpb.Proposal {
+	return &shoalpb.Proposal{Room: &shoalpb.Room{Capacity: bytes, Limit: bytes, Full: bytes}}
+}
+
+// evict lets a queue or a history pay so many bytes, as a leader would, and keeps the limits.
+func (f *spillFixture) evict(client string, bytes uint64) {
+	r := proto.CloneOf(f.m.RoomUsage().Limits)
+	r.Evictions = bytesOf(client, bytes)
+	f.propose(&shoalpb.Proposal{Room: r})
 }
 
 // away makes a session whose client subscribes to a topic and leaves.

@@ -22,7 +22,7 @@ func TestTailsChangeNothingForClients(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		draw := func(n int, label string) int { return rapid.IntRange(0, n-1).Draw(rt, label) }
 		tb := rapidTB{t, rt}
-		plain, tails := newSpillFixture(tb, Limits{}, 0), newSpillFixture(tb, tinyTails, 1<<30)
+		plain, tails := newSpillFixture(tb, Limits{}, 1<<30), newSpillFixture(tb, tinyTails, 1<<30)
 		sides, clients := []*spillFixture{plain, tails}, []string{"a", "b", "c"}
 		limits := map[string]*shoalpb.QueueLimits{}
 		connect := func(f *spillFixture, client string) scriptConn {

@@ -42,7 +42,7 @@ func TestFullQueueOfFormat13GrowsOn(t *testing.T) {
 	for _, othersFirst := range []bool{false, true} {
 		f := &spillFixture{fixture: newFixture(t, New(testConfig())), rows: memRows{}}
 		f.format = logformat.FormatFlow
-		f.enable(smallShard, 1<<30)
+		f.propose(smallShard.Or(Limits{QueueMessages: shoalpb.NoLimit, QueueBytes: shoalpb.NoLimit}).Proposal())
 		f.away("app", "app", 1, nil)
 		f.away("other", "other", 1, nil)
 		f.publish("app", 5000)
@@ -50,7 +50,7 @@ func TestFullQueueOfFormat13GrowsOn(t *testing.T) {
 		if lost < 1000 || f.m.DiskUsage().Tails > 0 {
 			t.Fatalf("format 13 has dropped %d, and has %+v", lost, f.m.DiskUsage())
 		}
-		f.format = logformat.FormatLosses
+		f.format = logformat.LastFormat
 		f.enable(smallShard, 1<<30)
 		f.publish("app", boolToInt(!othersFirst))
 		last := f.last
@@ -94,20 +94,10 @@ func TestBroadcastStartsFewTails(t *testing.T) {
 	}
 }
 
-func TestOneUserDoesNotTakeAllTails(t *testing.T) {
-	f := newSpillFixture(t, Limits{Tails: 10}.Or(tinyTails), 1<<30)
-	for i := range 21 {
-		f.away(fmt.Sprint(i), fmt.Sprint(i), uint64(1+i/20), nil)
-		f.publish(fmt.Sprint(i), 5)
-	}
-	if _, ok := f.m.Tail("20"); !ok || f.m.DiskUsage().Tails != 9 {
-		t.Errorf("%+v; the second user has a tail: %t", f.m.DiskUsage(), ok)
-	}
-}
-
-func TestPoliciesAtTheDiskBudget(t *testing.T) {
+// TestPoliciesAtAFullDisk has those that never evict. The others lose what the leader says: see TestEvictionTakesTheOldest.
+func TestPoliciesAtAFullDisk(t *testing.T) {
 	const budget, count = 20_000, 3000
-	for policy := range shoalpb.QueuePolicy(4) {
+	for _, policy := range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT, shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK} {
 		t.Run(policy.String(), func(t *testing.T) {
 			f := newSpillFixture(t, Limits{HeadMessages: 10, PartBytes: 500}, budget)
 			f.eff = &Effects{}
@@ -125,39 +115,17 @@ func TestPoliciesAtTheDiskBudget(t *testing.T) {
 			for _, l := range f.eff.Lost {
 				told += (1 + l.More) * boolToInt(l.Limit == shoalpb.LimitDisk)
 			}
-			lost, first := f.last-kept, 1
+			lost := f.last - kept
 			if (lost == 0) != (policy == shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK) || told != lost ||
 				rejected != lost*boolToInt(policy == shoalpb.QueuePolicy_QUEUE_POLICY_REJECT) {
 				t.Errorf("%d are lost; the leader knows of %d, and publishers of %d", lost, told, rejected)
 			}
-			if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT {
-				first += lost
-			}
-			if f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 10 * budget}}); len(stopsOf(f.m)) > 0 {
+			if f.propose(roomOf(10 * budget)); len(stopsOf(f.m)) > 0 {
 				t.Error("publishers wait although the budget has grown")
 			}
-			f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{}})
-			f.expectRun(f.drain("app"), first, first+kept-1)
+			f.propose(roomOf(0))
+			f.expectRun(f.drain("app"), 1, kept)
 		})
-	}
-}
-
-func TestDiskBudgetIsFairAmongUsers(t *testing.T) {
-	f := newSpillFixture(t, Limits{HeadMessages: 2, PartBytes: 200}, 40_000)
-	for i := range 4 {
-		f.away(fmt.Sprint("many", i), "m", 1, nil)
-	}
-	f.away("one", "o", 2, nil)
-	f.publish("m", 2000)
-	for i := range 2000 {
-		f.publish("o", 1)
-		f.publish("m", 1)
-		if i < 900 && f.queued("one") != i+1 {
-			t.Fatalf("the smaller user has %d of %d messages", f.queued("one"), i+1)
-		}
-	}
-	if one, many := f.queued("one"), 4*f.queued("many0"); one < many*9/10 || many < one*9/10 || f.m.DiskUsage().Used > 40_000 {
-		t.Errorf("one user has %d messages and the other %d: %+v", one, many, f.m.DiskUsage())
 	}
 }
 
@@ -166,7 +134,8 @@ func TestReservedMessagesOutlastAFullDisk(t *testing.T) {
 		f := newSpillFixture(t, tinyTails, 1000)
 		f.away("app", "t", 1, &shoalpb.QueueLimits{Reserved: 200, Policy: policy})
 		for f.last < 400 {
-			if f.publish("t", 1); f.queued("app") < min(f.last, 200) || f.queued("app") > 210 {
+			f.publish("t", 1)
+			if f.evict("app", 1<<20); f.queued("app") < min(f.last, 200) || f.queued("app") > 210 {
 				t.Fatalf("%v: %d of %d messages are queued", policy, f.queued("app"), f.last)
 			}
 		}
@@ -184,6 +153,7 @@ func TestLargeReservedMessagesDoNotFillTheDisk(t *testing.T) {
 			f.m.queues.LoadRecord(f.m.handle(f.m.sessions.byClient["app"]), r)
 		}
 		f.publish("t", 12)
+		f.evict("app", 8*size*uint64(boolToInt(policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT)))
 		if over := f.queued("app") - backlog.MaxReservedBytes/size; over < 0 || over > 5 {
 			t.Errorf("%v: the queue has %d messages beyond its reserve", policy, over)
 		}
@@ -221,19 +191,13 @@ func TestManyShortQueuesKeepToTheMemory(t *testing.T) {
 	}
 }
 
-func TestLowerDiskBudgetDeletesNothing(t *testing.T) {
+func TestSmallerRoomDeletesNothing(t *testing.T) {
 	f := newSpillFixture(t, Limits{HeadMessages: 10, PartBytes: 200}, 1<<30)
 	f.away("app", "t", 1, nil)
-	f.last = 1000
 	f.publish("t", 1000)
-	f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 5000}})
-	if f.publish("t", 2000); f.queued("app") < 970 || f.queued("app") > 1000 {
-		t.Errorf("%d messages are left of 1,000", f.queued("app"))
-	}
-	f.propose(&shoalpb.Proposal{DiskBudget: &shoalpb.DiskBudget{Bytes: 5000, Reclaim: 1 << 20}})
-	if used := f.m.DiskUsage().Used; used > 5000 || used < 4500 {
-		t.Errorf("%d bytes are left after reclaiming", used)
-	}
+	f.propose(roomOf(5000))
+	f.publish("t", 10)
+	f.expectRun(f.drain("app"), 1, 1010)
 }
 
 // TestEndOfALoanDeletesNothing: each new message pushes out one old one, in a head and in a tail.
@@ -260,8 +224,8 @@ func TestEndOfALoanDeletesNothing(t *testing.T) {
 
 func TestLimitOfAllQueuesCountsTails(t *testing.T) {
 	var got [2][]int
-	for i, budget := range []uint64{0, 1 << 30} {
-		f := newSpillFixture(t, Limits{Queued: 1000, QueuedCountsTails: true}.Or(tinyTails), budget)
+	for i, tails := range []Limits{{}, tinyTails} {
+		f := newSpillFixture(t, Limits{Queued: 1000, QueuedCountsTails: true}.Or(tails), 1<<30)
 		f.away("long", "l", 1, nil)
 		f.away("short", "s", 2, nil)
 		for range 1500 {
