@@ -2658,6 +2658,16 @@ func (m *LoadSession) findUnknown() string {
 			return name
 		}
 	}
+	for _, x := range m.ReceiveRules {
+		if name := x.findUnknown(); name != "" {
+			return name
+		}
+	}
+	if m.RulesStamp != nil {
+		if name := m.RulesStamp.findUnknown(); name != "" {
+			return name
+		}
+	}
 	return ""
 }
 

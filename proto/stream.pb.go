@@ -42,7 +42,8 @@ const (
 	// publishers are stopped: see Stop.
 	QueuePolicy_QUEUE_POLICY_AUTO QueuePolicy = 5
 	// Of format 19: QUEUE_POLICY_DROP_OLDEST for a queue that was full when its shard got
-	// ShardLimits.auto_policy, or that nobody can empty. The next Open replaces it.
+	// ShardLimits.auto_policy, or that nobody can empty. It ends when the queue is empty or gets a chosen policy,
+	// and before format 20 with each Open.
 	QueuePolicy_QUEUE_POLICY_INHERITED QueuePolicy = 6
 )
 
@@ -5327,7 +5328,10 @@ type Load struct {
 	// histories, of format 14, come before their records, which are in tails.
 	Histories []*LoadHistory `protobuf:"bytes,12,rep,name=histories,proto3" json:"histories,omitempty"`
 	// file, of format 19, continues a tail or a history, as one of tails does.
-	File          *LoadFile `protobuf:"bytes,13,opt,name=file,proto3" json:"file,omitempty"`
+	File *LoadFile `protobuf:"bytes,13,opt,name=file,proto3" json:"file,omitempty"`
+	// predates_auto, of format 20: the backup is of a release without QUEUE_POLICY_AUTO. Its full queues get
+	// QUEUE_POLICY_INHERITED at the end.
+	PredatesAuto  bool `protobuf:"varint,14,opt,name=predates_auto,json=predatesAuto,proto3" json:"predates_auto,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5451,6 +5455,13 @@ func (x *Load) GetFile() *LoadFile {
 		return x.File
 	}
 	return nil
+}
+
+func (x *Load) GetPredatesAuto() bool {
+	if x != nil {
+		return x.PredatesAuto
+	}
+	return false
 }
 
 // LoadFile is a sealed part of a tail or a history, in the file that its former shard wrote.
@@ -5857,6 +5868,9 @@ type LoadSession struct {
 	Waiting []*WaitingCopy `protobuf:"bytes,13,rep,name=waiting,proto3" json:"waiting,omitempty"`
 	// history_replay, of format 19, is as in SessionRow.
 	HistoryReplay *HistoryReplay `protobuf:"bytes,14,opt,name=history_replay,json=historyReplay,proto3" json:"history_replay,omitempty"`
+	// receive_rules and rules_stamp, of format 20, are as in SessionRow. The stamp's version is ignored.
+	ReceiveRules  []*ReceiveRule `protobuf:"bytes,15,rep,name=receive_rules,json=receiveRules,proto3" json:"receive_rules,omitempty"`
+	RulesStamp    *RulesStamp    `protobuf:"bytes,16,opt,name=rules_stamp,json=rulesStamp,proto3" json:"rules_stamp,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5985,6 +5999,20 @@ func (x *LoadSession) GetWaiting() []*WaitingCopy {
 func (x *LoadSession) GetHistoryReplay() *HistoryReplay {
 	if x != nil {
 		return x.HistoryReplay
+	}
+	return nil
+}
+
+func (x *LoadSession) GetReceiveRules() []*ReceiveRule {
+	if x != nil {
+		return x.ReceiveRules
+	}
+	return nil
+}
+
+func (x *LoadSession) GetRulesStamp() *RulesStamp {
+	if x != nil {
+		return x.RulesStamp
 	}
 	return nil
 }
@@ -8527,7 +8555,7 @@ const file_stream_proto_rawDesc = "" +
 	"\vAnnounceRun\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\rR\x05count\x12*\n" +
 	"\atargets\x18\x02 \x03(\v2\x10.shoal.v1.TargetR\atargets\x12*\n" +
-	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\xf9\x03\n" +
+	"\x05picks\x18\x03 \x03(\v2\x14.shoal.v1.TargetPickR\x05picks\"\x9e\x04\n" +
 	"\x04Load\x12\x16\n" +
 	"\x06backup\x18\x01 \x01(\tR\x06backup\x12\x16\n" +
 	"\x06source\x18\x02 \x01(\rR\x06source\x121\n" +
@@ -8542,7 +8570,8 @@ const file_stream_proto_rawDesc = "" +
 	" \x01(\bR\x03end\x12(\n" +
 	"\x05tails\x18\v \x03(\v2\x12.shoal.v1.LoadTailR\x05tails\x123\n" +
 	"\thistories\x18\f \x03(\v2\x15.shoal.v1.LoadHistoryR\thistories\x12&\n" +
-	"\x04file\x18\r \x01(\v2\x12.shoal.v1.LoadFileR\x04file\"\xd2\x01\n" +
+	"\x04file\x18\r \x01(\v2\x12.shoal.v1.LoadFileR\x04file\x12#\n" +
+	"\rpredates_auto\x18\x0e \x01(\bR\fpredatesAuto\"\xd2\x01\n" +
 	"\bLoadFile\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x16\n" +
@@ -8571,7 +8600,7 @@ const file_stream_proto_rawDesc = "" +
 	"\tLoadQueue\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\fR\x05queue\x12\x16\n" +
-	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xad\x04\n" +
+	"\x06shares\x18\x03 \x03(\tR\x06shares\"\xa0\x05\n" +
 	"\vLoadSession\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\tR\x06client\x12\x14\n" +
 	"\x05payer\x18\x02 \x01(\x06R\x05payer\x12\x19\n" +
@@ -8587,7 +8616,10 @@ const file_stream_proto_rawDesc = "" +
 	"\tconnector\x18\v \x01(\v2\x18.shoal.v1.ConnectorStateR\tconnector\x12\x19\n" +
 	"\bhas_user\x18\f \x01(\bR\ahasUser\x12/\n" +
 	"\awaiting\x18\r \x03(\v2\x15.shoal.v1.WaitingCopyR\awaiting\x12>\n" +
-	"\x0ehistory_replay\x18\x0e \x01(\v2\x17.shoal.v1.HistoryReplayR\rhistoryReplay\"t\n" +
+	"\x0ehistory_replay\x18\x0e \x01(\v2\x17.shoal.v1.HistoryReplayR\rhistoryReplay\x12:\n" +
+	"\rreceive_rules\x18\x0f \x03(\v2\x15.shoal.v1.ReceiveRuleR\freceiveRules\x125\n" +
+	"\vrules_stamp\x18\x10 \x01(\v2\x14.shoal.v1.RulesStampR\n" +
+	"rulesStamp\"t\n" +
 	"\fLoadReceived\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x12\n" +
 	"\x04hash\x18\x02 \x01(\x04R\x04hash\x12\x18\n" +
@@ -9037,41 +9069,43 @@ var file_stream_proto_depIdxs = []int32{
 	36,  // 124: shoal.v1.LoadSession.connector:type_name -> shoal.v1.ConnectorState
 	28,  // 125: shoal.v1.LoadSession.waiting:type_name -> shoal.v1.WaitingCopy
 	119, // 126: shoal.v1.LoadSession.history_replay:type_name -> shoal.v1.HistoryReplay
-	62,  // 127: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
-	110, // 128: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
-	111, // 129: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
-	110, // 130: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
-	9,   // 131: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
-	62,  // 132: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
-	58,  // 133: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
-	59,  // 134: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
-	68,  // 135: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
-	67,  // 136: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
-	51,  // 137: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
-	120, // 138: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
-	32,  // 139: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
-	31,  // 140: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
-	110, // 141: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
-	74,  // 142: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
-	73,  // 143: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
-	32,  // 144: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
-	32,  // 145: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
-	77,  // 146: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
-	1,   // 147: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
-	77,  // 148: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
-	32,  // 149: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
-	2,   // 150: shoal.v1.Answer.code:type_name -> shoal.v1.Code
-	78,  // 151: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
-	80,  // 152: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
-	81,  // 153: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
-	79,  // 154: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
-	83,  // 155: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
-	110, // 156: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
-	157, // [157:157] is the sub-list for method output_type
-	157, // [157:157] is the sub-list for method input_type
-	157, // [157:157] is the sub-list for extension type_name
-	157, // [157:157] is the sub-list for extension extendee
-	0,   // [0:157] is the sub-list for field type_name
+	113, // 127: shoal.v1.LoadSession.receive_rules:type_name -> shoal.v1.ReceiveRule
+	92,  // 128: shoal.v1.LoadSession.rules_stamp:type_name -> shoal.v1.RulesStamp
+	62,  // 129: shoal.v1.LoadReceived.sent:type_name -> shoal.v1.LoadSent
+	110, // 130: shoal.v1.LoadRetained.message:type_name -> shoal.v1.Message
+	111, // 131: shoal.v1.LoadWake.will:type_name -> shoal.v1.Will
+	110, // 132: shoal.v1.LoadDue.message:type_name -> shoal.v1.Message
+	9,   // 133: shoal.v1.LoadDue.pick:type_name -> shoal.v1.Pick
+	62,  // 134: shoal.v1.LoadDue.sent:type_name -> shoal.v1.LoadSent
+	58,  // 135: shoal.v1.Arrival.messages:type_name -> shoal.v1.LoadMessage
+	59,  // 136: shoal.v1.Arrival.queues:type_name -> shoal.v1.LoadQueue
+	68,  // 137: shoal.v1.Arrival.wills:type_name -> shoal.v1.ArrivalWill
+	67,  // 138: shoal.v1.Arrival.retained:type_name -> shoal.v1.ArrivalRetained
+	51,  // 139: shoal.v1.Arrival.statuses:type_name -> shoal.v1.ClientStatus
+	120, // 140: shoal.v1.ArrivalWill.login:type_name -> shoal.v1.Login
+	32,  // 141: shoal.v1.Dispatch.targets:type_name -> shoal.v1.Target
+	31,  // 142: shoal.v1.Dispatch.picks:type_name -> shoal.v1.TargetPick
+	110, // 143: shoal.v1.Dispatch.message:type_name -> shoal.v1.Message
+	74,  // 144: shoal.v1.Fence.nodes:type_name -> shoal.v1.NodeBoot
+	73,  // 145: shoal.v1.Fence.sent:type_name -> shoal.v1.OutboxSent
+	32,  // 146: shoal.v1.OutboxSent.target:type_name -> shoal.v1.Target
+	32,  // 147: shoal.v1.OutboxAnswered.target:type_name -> shoal.v1.Target
+	77,  // 148: shoal.v1.OutboxAnswered.refused:type_name -> shoal.v1.Answer
+	1,   // 149: shoal.v1.BatchAnswer.refusal:type_name -> shoal.v1.Refusal
+	77,  // 150: shoal.v1.BatchAnswer.answers:type_name -> shoal.v1.Answer
+	32,  // 151: shoal.v1.BatchAnswer.full:type_name -> shoal.v1.Target
+	2,   // 152: shoal.v1.Answer.code:type_name -> shoal.v1.Code
+	78,  // 153: shoal.v1.Answer.open:type_name -> shoal.v1.OpenAnswer
+	80,  // 154: shoal.v1.Answer.subscribe:type_name -> shoal.v1.SubscribeAnswer
+	81,  // 155: shoal.v1.Answer.unsubscribe:type_name -> shoal.v1.UnsubscribeAnswer
+	79,  // 156: shoal.v1.OpenAnswer.former:type_name -> shoal.v1.Owner
+	83,  // 157: shoal.v1.LoadTail.records:type_name -> shoal.v1.LoadRecord
+	110, // 158: shoal.v1.LoadRecord.message:type_name -> shoal.v1.Message
+	159, // [159:159] is the sub-list for method output_type
+	159, // [159:159] is the sub-list for method input_type
+	159, // [159:159] is the sub-list for extension type_name
+	159, // [159:159] is the sub-list for extension extendee
+	0,   // [0:159] is the sub-list for field type_name
 }
 
 func init() { file_stream_proto_init() }

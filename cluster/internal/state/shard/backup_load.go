@@ -117,7 +117,10 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 			m.noteSnapshotsMoved(s, false)
 		}
 		if m.eff != nil {
-			m.eff.ReplayMoved, m.eff.DeadlineMoved = true, true
+			m.eff.ReplayMoved, m.eff.DeadlineMoved, m.eff.Loaded = true, true, true
+		}
+		if c.PredatesAuto {
+			m.queues.InheritWhereFull(m.handles)
 		}
 		if c.Done {
 			m.loadedBackup = c.Backup
@@ -193,7 +196,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	m.setPayer(s, c.Payer)
 	s.hasUser = c.HasUser
 	m.setDurable(s, true)
-	m.queues.Resume(m.handle(s), c.NextSeq+skippedIdentifiers, c.SentHi, c.Limits)
+	m.queues.Resume(m.handle(s), c.NextSeq+skippedIdentifiers, c)
 	m.noteRestored(s, c)
 	s.restoreConnector(c.Connector)
 	s.expiry, s.detachedAt = c.ExpiryS, m.now.Clock+sleepMs

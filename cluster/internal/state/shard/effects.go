@@ -64,6 +64,8 @@ type Effects struct {
 	BudgetLow bool
 	// DiskBudgetLow: queues or histories take more of the disks, so the leader should look at their room.
 	DiskBudgetLow bool
+	// Loaded: a restore has ended, so the leader must renew the receive rules of its sessions.
+	Loaded bool
 	// RefillWanted: Machine.Refills has tails to visit.
 	RefillWanted bool
 	// HistoryGrew: a history has new records.
@@ -185,7 +187,7 @@ func (e *Effects) Reset() {
 	e.OutboxGrew = truncate(e.OutboxGrew)
 	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
 	e.StopsMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
-	e.HistoryGrew, e.Reading = false, truncate(e.Reading)
+	e.HistoryGrew, e.Loaded, e.Reading = false, false, truncate(e.Reading)
 }
 
 // truncate empties s. It keeps the array but drops all references in it.

@@ -10,13 +10,14 @@ import (
 
 // This file lets an operator or the limits of a user change those of a queue, and the leader free what no client will get.
 
-// applySetQueueLimits refuses a client that is connected: its connection has the limits of the settings.
+// applySetQueueLimits refuses a client that is connected, unless c begins or ends an inherited policy: its connection has the
+// limits of the settings.
 func (m *machine) applySetQueueLimits(c *shoalpb.SetQueueLimits) *shoalpb.Answer {
 	if m.sessions.loading != nil || !mqtt.IsClient(c.Client) {
 		return refuse(shoalpb.Code_CODE_STALE)
 	}
 	s := m.catchUp(c.Client)
-	if s != nil && s.durable && m.queues.Inherit(m.handle(s), c) {
+	if s != nil && s.durable && (m.queues.Inherit(m.handle(s), c) || s.owner != nil && m.queues.Disinherit(m.handle(s), c)) {
 		return nil
 	}
 	if s == nil || !s.durable || s.owner != nil {

@@ -78,7 +78,7 @@ func (m *machine) stopOf(s *session) (limit shoalpb.Limit, isOwn bool) {
 
 // updateStopping must follow each change of s. A queue may also lose its room to others, but then its next message changes it.
 func (m *machine) updateStopping(s *session) {
-	if s.queue.IsInherited() && m.sessions.byClient[s.client] == s {
+	if s.queue.IsInherited() && s.queue.Len() > 0 && m.sessions.byClient[s.client] == s {
 		m.hints.inherited[s.client] = struct{}{}
 	} else if len(m.hints.inherited) > 0 {
 		delete(m.hints.inherited, s.client)

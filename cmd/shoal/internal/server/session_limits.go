@@ -39,22 +39,24 @@ func (a apiSessions) LimitSessions(ctx context.Context, q api.Query, c *shoalpb.
 	if err != nil {
 		return done, err
 	}
-	var offline []string
+	// The shard lets a connected client, too, have auto in place of an inherited policy.
+	isOnlyAuto := c.GetPolicy() == shoalpb.QueuePolicy_QUEUE_POLICY_AUTO && c.Messages == nil && c.Bytes == nil
+	var asked []string
 	for _, s := range page.Items {
 		switch {
 		case !s.Durable || !session.IsClient(s.Client):
-		case s.Node != "":
+		case s.Node != "" && !isOnlyAuto:
 			done.Connected++
 		default:
-			offline = append(offline, s.Client)
+			asked = append(asked, s.Client)
 		}
 	}
-	done.Items, err = endEach(ctx, offline, func(ctx context.Context, client string) (bool, error) {
+	done.Items, err = endEach(ctx, asked, func(ctx context.Context, client string) (bool, error) {
 		one := proto.CloneOf(c)
 		one.Client = client
 		return a.node.Inventory.SetQueueLimits(ctx, one)
 	})
-	switch done.Connected += len(offline) - len(done.Items); {
+	switch done.Connected += len(asked) - len(done.Items); {
 	case err != nil || q.Client == "" || len(done.Items)+len(done.Missing) > 0:
 	case done.Connected > 0:
 		err = &api.Refusal{Status: http.StatusConflict, Reason: fmt.Sprintf(

@@ -200,7 +200,7 @@ func checkLoadSession(s *shoalpb.LoadSession) error {
 		}
 	}
 	return errors.Join(checkClient(s.Client), checkNumber(s.NextSeq), checkNumber(s.SentHi), checkLimits(s.Limits), checkWaiting(s.Waiting),
-		checkHistoryReplay(s.HistoryReplay), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
+		checkHistoryReplay(s.HistoryReplay), RulesStamp(s.RulesStamp), Subscribe(&shoalpb.Subscribe{Subscriptions: s.Subscriptions}))
 }
 
 func checkWaiting(list []*shoalpb.WaitingCopy) error {

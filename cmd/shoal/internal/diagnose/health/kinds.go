@@ -231,8 +231,8 @@ var kinds = []struct {
 	},
 	{
 		name: "queue_inherited", severity: Warning, find: inheritedQueues,
-		when: "A queue drops its oldest messages in place of `auto`. It was full when that became the default of `queue-overflow`, as in the upgrade from " +
-			"0.8.0, or it became full while its user was removed or denied all its subscriptions. That lasts until its client connects or empties it, or you choose a policy.",
+		when: "A queue drops its oldest messages in place of `auto`. It was full when that became the default of `queue-overflow`, as in the upgrade or restore from " +
+			"0.8.0, or it became full while its user was removed or denied all its subscriptions. That lasts until it is empty, or you choose a policy.",
 		see: []string{"limits.md#full-queues"},
 	},
 	{

@@ -152,7 +152,7 @@ func inheritedQueues(f *Facts) []Problem {
 	}
 	p.Summary = fmt.Sprintf("The queue of %s drops its oldest messages when it has no room, and stops no publisher. "+
 		"It was full when auto became the default of queue-overflow, or its user is removed or may not read it.", p.whom())
-	p.Action = fmt.Sprintf("Let the client connect, delete its session, or decide: `shoal session limit %s --queue-overflow auto` stops its publishers instead, and `--queue-overflow drop-oldest` keeps this.",
+	p.Action = fmt.Sprintf("Let the client empty it, delete its session, or decide: `shoal session limit %s --queue-overflow auto` stops its publishers instead, and `--queue-overflow drop-oldest` keeps this.",
 		nameOrPlaceholder(p.Affected[0].Name))
 	if first := p.Affected[0]; first.Kind == "connector" {
 		p.Action = fmt.Sprintf("Let the connector catch up, or decide: `shoal connector edit %s --set queue-overflow=auto` stops its publishers instead.", first.Name)

@@ -34,11 +34,10 @@ func (st *Store) SetOperatorLimits(h Handle, c *shoalpb.SetQueueLimits) {
 
 // takeLimits takes the limits of a new connection.
 func (st *Store) takeLimits(h Handle, l *shoalpb.QueueLimits) {
-	if h.more == nil || h.more.laterLimits == nil {
-		st.SetLimits(h, l)
+	if st.touch(h); h.more == nil || h.more.laterLimits == nil {
+		h.set(st.keepInherited(h, st.intern(l)), h.tail())
 		return
 	}
-	st.touch(h)
 	h.more.laterLimits = st.intern(l)
 	h.set(h.own(), h.tail()) // other entries may expire
 	st.EndOperatorLimits(h)
@@ -56,7 +55,7 @@ func (st *Store) EndOperatorLimits(h Handle) {
 	}
 	st.touch(h)
 	h.more.laterLimits = nil
-	h.set(later, h.tail())
+	h.set(st.keepInherited(h, later), h.tail())
 }
 
 // laterLimitsRow returns nil unless the limits are those of an operator.

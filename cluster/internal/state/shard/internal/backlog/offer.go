@@ -52,6 +52,9 @@ func (p Placement) IsQueued() bool { return p >= InHead }
 
 // Offer adds a message to a queue. If the queue is full, its policy decides which message is lost.
 func (st *Store) Offer(h Handle, b **body.Body, e Entry) Placement {
+	if st.rules.InheritsUntilEmpty { // a cut or an expiry may have emptied it
+		st.EndInherited(h)
+	}
 	if e.IsMoved {
 		return st.Force(h, b, e)
 	}

@@ -117,22 +117,30 @@ func (st *Store) LoadFile(h Handle, p spool.Part, marks []*shoalpb.FileMark, fil
 }
 
 // Resume completes a queue whose entries come from a backup: see queue.Queue.Resume.
-func (st *Store) Resume(h Handle, next, sentHi uint64, limits *shoalpb.QueueLimits) {
-	st.SetLimits(h, limits)
-	h.head.Resume(next, sentHi)
+// Its receive rules hold only when the leader has renewed them, because the access rules may be others than at the backup.
+func (st *Store) Resume(h Handle, next uint64, c *shoalpb.LoadSession) {
+	st.SetLimits(h, c.Limits)
+	if c.RulesStamp.GetHash() != 0 {
+		st.takeRules(h, c.ReceiveRules, c.RulesStamp, 0)
+	}
+	h.head.Resume(next, c.SentHi)
 	st.listUnknown(h)
+}
+
+// takeRules gives a queue the receive rules of another shard or a backup, under a version. s may be nil.
+func (st *Store) takeRules(h Handle, rules []*shoalpb.ReceiveRule, s *shoalpb.RulesStamp, version uint64) {
+	if h.setReceiveRules(rules); s != nil {
+		st.setStamp(h, version, s.Hash, s.HasOldMarks)
+		h.setReceiver(s.Receiver)
+		h.setLaterRules(s.LaterRules)
+	}
 }
 
 // Continue completes a queue whose entries come from another shard, which had this row.
 func (st *Store) Continue(h Handle, row *shoalpb.SessionRow) {
 	st.SetLimits(h, row.Limits)
-	h.setReceiveRules(row.ReceiveRules)
 	h.setLoan(row.Loan, row.LoanEnded)
-	if s := row.RulesStamp; s != nil {
-		st.setStamp(h, s.Version, s.Hash, s.HasOldMarks)
-		h.setReceiver(s.Receiver)
-		h.setLaterRules(s.LaterRules)
-	}
+	st.takeRules(h, row.ReceiveRules, row.RulesStamp, row.RulesStamp.GetVersion())
 	st.restoreLaterLimits(h, row.LaterLimits)
 	h.head.Continue(row.NextSeq, row.SentHi, row.UnseenSeq)
 	h.head.OpenSentHi, h.window, h.shareWindow = row.OpenSentHi, uint16(row.Window), storedShareWindow(row.ShareWindow)

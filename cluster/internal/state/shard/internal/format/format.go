@@ -55,6 +55,7 @@ type Rules struct {
 	Tenants              bool // a tenant is charged for the sessions of its users, and its statuses have a share of their own
 	Loans                bool // a queue may borrow beyond its own limits, and above them drops no more than a new message needs
 	BorrowedRoomStays    bool // after the loan, a queue that drops new messages takes one for each that leaves it
+	InheritsUntilEmpty   bool // an inherited policy outlasts a new connection, and ends however the queue has become empty
 	ExpiredMakeRoom      bool // a full queue loses all its expired entries, and one of QoS 1 may expire although it was sent
 	LightQoS0            bool // live messages of QoS 0 bypass the queue, and entries of QoS 0 count for none of its limits
 
@@ -214,6 +215,8 @@ func RulesOf(format uint32) Rules {
 
 		Loans:           format >= logformat.FormatLoans,
 		ExpiredMakeRoom: format >= logformat.FormatLoans,
+
+		InheritsUntilEmpty: format >= logformat.FormatStops,
 
 		BorrowedRoomStays:    format >= logformat.FormatShortages,
 		RetainedValuesStay:   format >= logformat.FormatShortages,
