@@ -71,7 +71,7 @@ func (s *Source) AcceptLoad(ctx context.Context, req *shoalpb.LoadRequest) *shoa
 			r = &shoalpb.LoadReply{NotLeader: true}
 		}
 	})
-	if load != nil && r.Refused == "" && !r.Loaded && proto.Equal(load, &shoalpb.Load{Backup: load.Backup}) && !awaitConnectors(ctx, replica) {
+	if load != nil && r.Refused == "" && !r.Loaded && proto.Equal(load, &shoalpb.Load{Backup: load.Backup, PredatesAuto: load.PredatesAuto}) && !awaitConnectors(ctx, replica) {
 		return &shoalpb.LoadReply{NotLeader: true}
 	}
 	if load == nil && r.Outbox == 0 && !s.awaitRoutes(ctx, replica) {

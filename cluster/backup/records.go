@@ -13,6 +13,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/internal/state/spool"
+	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 	"github.com/shoalmq/shoal/storage"
 )
@@ -379,6 +380,10 @@ func (x *recorder) session(k, v []byte) error {
 		Client: client, Payer: row.Payer, HasUser: row.HasUser, ExpiryS: row.ExpiryS, Will: row.Will, Subscriptions: row.Subscriptions,
 		NextSeq: row.NextSeq, SentHi: row.SentHi, Limits: row.Limits, Received: openExchanges(row.Received), Connector: row.Connector,
 		HistoryReplay: row.HistoryReplay,
+	}
+	if stamp := row.RulesStamp; stamp.GetReceiver() != nil && logformat.FeaturesOf(x.meta.Format).Stops { // until then 0.9.0 must be able to restore it
+		stamp.Version, stamp.Holds = 0, false
+		s.ReceiveRules, s.RulesStamp = row.ReceiveRules, stamp
 	}
 	for _, r := range row.Replays {
 		s.Replays = append(s.Replays, r.Subscription.GetFilter())

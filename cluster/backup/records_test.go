@@ -10,7 +10,6 @@ import (
 
 // notInLoadSession has the fields of SessionRow that LoadSession lacks on purpose, with the reason.
 var notInLoadSession = map[protoreflect.Name]string{
-	"receive_rules":      "the rules may be others after a restore",
 	"durable":            "only durable sessions are saved",
 	"values":             "a restored session has no connection",
 	"queue":              "in LoadQueue",
@@ -23,7 +22,6 @@ var notInLoadSession = map[protoreflect.Name]string{
 	"boot":               "no connection survives",
 	"former":             "no connection survives",
 	"window":             "no connection survives",
-	"rules_stamp":        "the rules may be others after a restore",
 	"later_limits":       "the next connection brings them",
 	"loan_ended":         "no connection survives",
 	"loan":               "no connection survives",

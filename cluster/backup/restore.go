@@ -8,6 +8,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/history"
@@ -170,8 +171,16 @@ func (r *Restore) blockClients(ctx context.Context) error {
 }
 
 func (r *Restore) send(ctx context.Context, shard uint32, l *shoalpb.Load) (*shoalpb.LoadReply, error) {
-	l.Backup = r.Contents.Head.Id
+	l.Backup, l.PredatesAuto = r.Contents.Head.Id, predatesAuto(r.Contents.Head.Build)
 	return r.Load(ctx, shard, l)
+}
+
+// predatesAuto reports whether a build is from before 0.9.0. Nothing else in a backup tells. A build with a name of its own
+// counts as a later one, whose queues lose nothing.
+func predatesAuto(build string) bool {
+	var minor int
+	_, err := fmt.Sscanf(strings.TrimPrefix(build, "v"), "0.%d.", &minor)
+	return err == nil && minor < 9
 }
 
 // eachRecord calls take with all records of a shard of the backup, but for its tails.

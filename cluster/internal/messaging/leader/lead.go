@@ -213,6 +213,9 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	if eff.DiskBudgetLow {
 		l.diskBudgetLow.Set()
 	}
+	if eff.Loaded {
+		l.rules.loads.Add(1)
+	}
 	if eff.RefillWanted {
 		l.refiller.wanted.Set()
 	}

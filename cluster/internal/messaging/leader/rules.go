@@ -20,6 +20,8 @@ type rulesFollower struct {
 	mu    sync.Mutex // held during an update, for which batches wait
 	// committed is the version of the last complete update.
 	committed atomic.Uint64
+	// loads counts the restores that have ended, and followedLoads those before that update.
+	loads, followedLoads atomic.Uint64
 	// sources are those of that update. mu guards them.
 	sources ruleSources
 }
@@ -50,27 +52,33 @@ func (r *rulesFollower) runFollow(ctx context.Context) {
 // follow updates the shard if the rules have changed. With searchesAll, it also finds the queues whose clients have come with
 // other rights, or during a change.
 func (r *rulesFollower) follow(ctx context.Context, searchesAll bool) {
-	if !searchesAll && r.version() == r.committed.Load() {
+	if !searchesAll && r.hasFollowed(r.version()) {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	version := r.version() // first, so that newer rules get a version that no longer holds
 	users, isCertain := r.shard.view.CertainUsers()
-	if !isCertain || !searchesAll && version == r.committed.Load() { // a node that catches up would propose an old version
+	if !isCertain || !searchesAll && r.hasFollowed(version) { // a node that catches up would propose an old version
 		return
 	}
 	now := ruleSources{users: users}
 	if r.shard.config.RuleFilesVersion != nil {
 		now.files = r.shard.config.RuleFilesVersion()
 	}
-	for _, p := range r.proposals(version, now) {
+	loads := r.loads.Load()
+	for _, p := range r.proposals(version, now, loads != r.followedLoads.Load()) {
 		if r.shard.commit(ctx, p) != nil { // the next call repeats it
 			return
 		}
 	}
 	r.sources = now
 	r.committed.Store(version)
+	r.followedLoads.Store(loads)
+}
+
+func (r *rulesFollower) hasFollowed(version uint64) bool {
+	return version == r.committed.Load() && r.loads.Load() == r.followedLoads.Load()
 }
 
 func (r *rulesFollower) version() uint64 {
@@ -80,13 +88,16 @@ func (r *rulesFollower) version() uint64 {
 	return r.shard.config.RulesVersion()
 }
 
-// proposals brings the shard to a version of the rules, which is that of now or an older one.
-func (r *rulesFollower) proposals(version uint64, now ruleSources) (list []*shoalpb.Proposal) {
+// proposals brings the shard to a version of the rules, which is that of now or an older one. After a restore, the rights of
+// all clients may have changed.
+func (r *rulesFollower) proposals(version uint64, now ruleSources, isRestored bool) (list []*shoalpb.Proposal) {
 	var have uint64
 	var outdated []shard.OutdatedQueue
 	r.shard.replica.Read(func(m *Machine) {
 		if have = m.RulesVersion(); version != 0 && r.shard.config.ReceiveRights != nil {
-			if r.sources.users == nil && have == version { // a former leader has done it
+			if isRestored {
+				r.sources = ruleSources{}
+			} else if r.sources.users == nil && have == version { // a former leader has done it
 				r.sources = now
 			}
 			outdated = m.OutdatedRules(version, now.changesSince(r.sources))
