@@ -106,7 +106,7 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 	}
 	node, disk := oneOf(x, "x", "y", "z"), oneOf(x, "d1", "d1", "d1", "d2")
 	boot, group := x.m.MinBoot(node)+x.Uint64N(2), 1+x.Uint32N(x.m.Shards())
-	switch x.IntN(23) {
+	switch x.IntN(25) {
 	case 0, 1, 2:
 		origin, _ := x.m.Origin(node)
 		info := &shoalpb.NodeInfo{Node: node, Disk: disk, Boot: boot, Version: oneOf(x, x.m.Version(), x.newest)}
@@ -157,6 +157,20 @@ func (x *logWriter) proposal() *shoalpb.Proposal {
 				&shoalpb.StoredConnector{Name: node},
 			))...)
 		}
+	case 23, 24:
+		limits := &shoalpb.TenantLimits{MaxConnections: 1, PublishRate: 2, PublishBytesRate: 3, MaxSessions: 4, MaxRetainedMessages: 5, MaxBacklogBytes: 6}
+		return x.changeUsers(oneOf(x,
+			&shoalpb.UserChange{Tenant: &shoalpb.StoredTenant{
+				Name: node, Mountpoint: node + "/", CreatedUs: 1, Disabled: true, Removing: oneOf(x, false, true), Epoch: 1, Limits: limits,
+				Description: disk, ManagedBy: "git", DisabledByApply: true,
+			}},
+			&shoalpb.UserChange{Tenant: &shoalpb.StoredTenant{Name: node}},
+			&shoalpb.UserChange{Name: node, User: &shoalpb.User{Tenant: node, ManagedBy: "git", DisabledByApply: true, PinnedByApply: true}, Create: oneOf(x, false, true)},
+			&shoalpb.UserChange{Limits: &shoalpb.StoredLimits{User: node, Definition: oneOf(x, "{}", ""), ManagedBy: "git"}},
+			&shoalpb.UserChange{Limits: &shoalpb.StoredLimits{Group: "g", Definition: oneOf(x, "{}", "")}},
+			&shoalpb.UserChange{Group: "g", Rules: &shoalpb.RuleList{Rules: []byte("[{}]"), Count: 1, ManagedBy: "git"}},
+			&shoalpb.UserChange{Connector: &shoalpb.StoredConnector{Name: node, Definition: []byte(disk), ManagedBy: "git"}},
+		))
 	case 17:
 		if x.m.Version() < logformat.OldestWritten && x.IntN(4) == 0 {
 			return &shoalpb.Proposal{RaiseVersion: &shoalpb.RaiseVersion{Version: x.newest}}

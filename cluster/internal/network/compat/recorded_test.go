@@ -35,9 +35,7 @@ func TestRecordingsHaveNewFields(t *testing.T) {
 	if addFields((*shoalpb.Entry)(nil).ProtoReflect().Descriptor()); len(unused) == 0 {
 		t.Fatal("the latest release has added no field")
 	}
-	for _, field := range []protoreflect.Name{"holds", "has_old_marks"} { // only rows set them
-		delete(unused, nameOf((*shoalpb.RulesStamp)(nil).ProtoReflect().Descriptor().Fields().ByName(field)))
-	}
+	delete(unused, nameOf((*shoalpb.RulesStamp)(nil).ProtoReflect().Descriptor().Fields().ByName("later_rules"))) // only rows set it
 	for _, machine := range []string{"internal/state/shard", "directory"} {
 		t.Run(path.Base(machine), func(t *testing.T) {
 			t.Chdir("../../../" + machine)

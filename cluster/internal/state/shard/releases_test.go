@@ -99,6 +99,9 @@ func logsFor(t *testing.T, newest uint32) (logs []recordtest.Log) {
 	if newest >= logformat.FormatLoans {
 		add(loanScenes)
 	}
+	if newest >= logformat.FormatShortages {
+		add(shortageScenes)
+	}
 	add(largeScenes) // last, so that TestEveryRuleMatters seldom needs them
 	return logs
 }
