@@ -152,7 +152,6 @@ var limitTable = [numLimits]struct {
 	code   packet.Code
 	reason string
 }{
-	// shoal explain of older releases recognises the next two texts in events.
 	LimitListenerConnections: {"listener_connections", packet.CodeQuotaExceeded, "the listener has as many connections as it may"},
 	LimitUserConnections:     {"user_connections", packet.CodeQuotaExceeded, "the user has as many connections as it may"},
 	LimitAddressRate:         {name: "address_rate"},

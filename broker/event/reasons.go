@@ -37,7 +37,7 @@ const (
 	DeniedPacket   = "the packet is larger than max-packet-bytes, so the connection was closed"
 	DeniedReserved = "only the server publishes to topics below $SYS and $share"
 
-	// Reasons of Deny for a subscription. Older releases look for "subscri" in them.
+	// Reasons of Deny for a subscription.
 
 	DeniedSubscribe     = "the client may not subscribe to it"
 	DeniedFilter        = "the filter of the subscription is not valid"

@@ -113,10 +113,6 @@ func (x *recorder) addHistory(state *shoalpb.HistoryState) error {
 	state.ResumeAt = max(state.ResumeAt, v.End)
 	state.Stored = removedFrom(state) + v.Records // without what an earlier restore has lost: see Contents.LeftOutMessages
 	omitBefore(firstWanted(v, state.Id, wantedOf(x.request, state.Definition.Name)), v, state)
-	// Without Kept, the filters count as being as old as the history. Where that is true, commands of 0.8.0 can read the backup.
-	if !slices.ContainsFunc(state.Kept, func(p *shoalpb.HistoryPeriod) bool { return p.SinceUs > state.Id || p.UntilUs != 0 }) {
-		state.Kept = nil
-	}
 	x.histories = append(x.histories, state)
 	x.counts.Histories++
 	x.load.Histories = append(x.load.Histories, &shoalpb.LoadHistory{State: state})

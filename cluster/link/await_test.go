@@ -49,11 +49,11 @@ func TestAskInLists(t *testing.T) {
 			reply            *shoalpb.AwaitReply
 			asked, got, left string
 		}{
-			{"the time is up", &shoalpb.AwaitReply{Listed: true, Fence: 5}, "[1 c0 c1 c2]", "[]", "c0 c1 c2"},
-			{"one is decided, one is not; the third is unknown", &shoalpb.AwaitReply{Listed: true, Fence: 5, Answers: []*shoalpb.AwaitAnswer{
+			{"the time is up", &shoalpb.AwaitReply{Fence: 5}, "[1 c0 c1 c2]", "[]", "c0 c1 c2"},
+			{"one is decided, one is not; the third is unknown", &shoalpb.AwaitReply{Fence: 5, Answers: []*shoalpb.AwaitAnswer{
 				{Place: 1, Done: true, Owner: true}, {Place: 2, Owner: true}, {Place: 3, Done: true},
 			}}, "[1 c0 c1 c2]", "[c1 true true false 5 c2 false true false 5]", "c0 c2"},
-			{"the others are decided", &shoalpb.AwaitReply{Listed: true, Fence: 6, Answers: []*shoalpb.AwaitAnswer{
+			{"the others are decided", &shoalpb.AwaitReply{Fence: 6, Answers: []*shoalpb.AwaitAnswer{
 				{Place: 0, Done: true, Gone: true}, {Place: 1, Done: true, Gone: true},
 			}}, "[1 c0 c2]", "[c0 true false true 6 c2 true false true 6]", ""},
 		} {
@@ -89,7 +89,7 @@ func TestFenceAllowsACall(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newWired(t)
 		q := x.groups.Of(1).awaits
-		x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{Listed: true} }
+		x.member().await = func(*shoalpb.AwaitRequest) *shoalpb.AwaitReply { return &shoalpb.AwaitReply{} }
 		calls, twice := 0, make(chan struct{})
 		q.limiter, q.queueOf = newRateLimiter(1, time.Hour), func(string) *awaitQueue { // a call has ended, or failed
 			if calls++; calls == 1 {

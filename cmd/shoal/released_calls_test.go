@@ -10,6 +10,9 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
 
+// unusedByLatest matches what the newest release declares only for the nodes of the release before it.
+var unusedByLatest = regexp.MustCompile(`^(drops |readings answer\.(IsExact|KnowsRows|KnowsWindow) )`)
+
 // TestSurfaceBetweenNodes: the questions and calls of the newest release are still there. The list of TestSurface does
 // not have them all, so this compares the files that declare them.
 func TestSurfaceBetweenNodes(t *testing.T) {
@@ -21,7 +24,7 @@ func TestSurfaceBetweenNodes(t *testing.T) {
 	} {
 		today := findInFiles(t, "../..", files, item)
 		for _, line := range findInFiles(t, r.Source(t), files, item) {
-			if !slices.Contains(today, line) {
+			if !slices.Contains(today, line) && !unusedByLatest.MatchString(line) {
 				t.Errorf("%s lacks %q. Keep it: nodes of release %s use it.", files, line, r.Version)
 			}
 		}

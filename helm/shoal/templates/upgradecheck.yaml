@@ -46,7 +46,7 @@ each sync, also the first. It has the new image, so an image that cannot start n
 serviceAccountName: {{ $name }}
 container:
   name: check
-  # The variables ask for the check. The image of a release that has none only prints its version.
+  # The variables ask for the check.
   args: [version{{ if .Values.scaleDown.enabled }}, --remove-surplus-nodes{{ end }}]
   env:
     {{- toYaml $env | nindent 4 }}

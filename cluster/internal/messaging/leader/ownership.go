@@ -84,7 +84,7 @@ func (o *ownership) await(ctx context.Context, req *shoalpb.AwaitRequest) *shoal
 // answer answers the questions at the given positions of the list, or all if places is nil.
 // It leaves out those that are not decided, unless undecided is set.
 func (o *ownership) answer(list []*shoalpb.AwaitQuestion, places []int, undecided bool) *shoalpb.AwaitReply {
-	r := &shoalpb.AwaitReply{Listed: true}
+	r := &shoalpb.AwaitReply{}
 	o.shard.replica.Read(func(m *Machine) {
 		r.Fence = m.FenceNumber()
 		look := func(place int) {

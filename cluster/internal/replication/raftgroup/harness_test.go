@@ -127,13 +127,13 @@ type group struct {
 	down sync.Map
 	// flushTimes has the time.Duration that the log of a node takes for a commit.
 	flushTimes sync.Map
-	// isOld: the group has the format of the previous release.
+	// isOld: the group has an older format, which lacks some kinds of proposals.
 	isOld atomic.Bool
 }
 
 func (g *group) format() uint32 {
 	if g.isOld.Load() {
-		return logformat.OldestWritten
+		return logformat.FormatLoans
 	}
 	return logformat.LastFormat
 }

@@ -56,9 +56,6 @@ func restore(r *request, p types.Restore) (done types.Restored, err error) {
 	if err := r.decodePart("part", p.Part, load); err != nil {
 		return done, err
 	}
-	if load.File != nil && !list.Files { // a replica on an older node would stop
-		return done, &Refusal{http.StatusConflict, "part: has a file of a long queue or history, which needs all nodes upgraded"}
-	}
 	reply, err := r.backend.Backups.Load(r.Context(), p.Shard, p.Part)
 	if err == nil {
 		done = types.Restored{Refused: reply.Refused, Outbox: reply.Outbox, Left: reply.Left, Loaded: reply.Loaded, TailRecords: reply.TailRecords}

@@ -28,7 +28,7 @@ const (
 	sampleBytes = 70
 	// maxScrapes is how many scrapes a node holds in memory at a time: those of a pair of Prometheus servers. Others wait.
 	maxScrapes = 2
-	// scrapePageRows is large, because at a leader of 0.8.0 each page is a pass over the index.
+	// scrapePageRows is how many rows a scrape asks for at a time.
 	scrapePageRows = 20_000
 	// scrapeTimeout is Prometheus' default. A shorter one comes in a header.
 	scrapeTimeout = 10 * time.Second

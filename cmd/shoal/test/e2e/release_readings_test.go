@@ -41,11 +41,7 @@ var readingSeries = []string{
 func checkReadings(n *node) {
 	n.t.Helper()
 	awaitSeries(n, "stored/readings/%23", readingSeries)
-	args := []string{"readings", "stored/readings/#", "--min=temp=85", "--max=flow=2.5"}
-	if n.program == "" { // 0.8.0 has no window by default, and refuses 0
-		args = append(args, "--window=0")
-	}
-	n.ownShoal(args...)
+	n.ownShoal("readings", "stored/readings/#", "--min=temp=85", "--max=flow=2.5", "--window=0")
 }
 
 func awaitSeries(n *node, query string, want []string) {

@@ -135,27 +135,6 @@ func TestReadingsCommandWaitsForACompleteAnswer(t *testing.T) {
 	}
 }
 
-// TestReadingsCommandAsksThePreviousRelease: its nodes refuse the parameter count, and the windows auto and 0.
-func TestReadingsCommandAsksThePreviousRelease(t *testing.T) {
-	skipIfShort(t)
-	for line, want := range map[string]string{"--max=80": "5m0s", "--max=80 --window=0": "", "--max=80 --window=1m": "1m0s"} {
-		api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			switch q := r.URL.Query(); {
-			case q.Has("count") || q.Get("window") != want:
-				http.Error(w, "unknown parameter", http.StatusBadRequest)
-			case q.Get("cursor") == "":
-				fmt.Fprint(w, `{"topics": 2, "more": 1, "next": "a", "items": [{"topic": "a"}]}`)
-			default:
-				fmt.Fprint(w, `{"topics": 2, "items": [{"topic": "b"}]}`)
-			}
-		}))
-		out, err := clitest.Run(clitest.Context(t), rootCommand(), nil, append([]string{"readings", "--http-addr", api.URL}, strings.Fields(line)...)...)
-		if api.Close(); err != nil || !strings.HasPrefix(out, "OK: 2 of 2") || !strings.Contains(out, "\nb ") {
-			t.Errorf("%s: %v\n%s", line, err, out)
-		}
-	}
-}
-
 // TestThresholdHasAWindowByDefault: in the command and the API. A history that keeps less fails only a window that was chosen.
 func TestThresholdHasAWindowByDefault(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {

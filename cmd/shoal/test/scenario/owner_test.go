@@ -1,6 +1,7 @@
 package scenario_test
 
 import (
+	"bytes"
 	"os"
 	"path/filepath"
 	"strings"
@@ -9,10 +10,8 @@ import (
 
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
-	"github.com/shoalmq/shoal/cluster/logformat"
+	"github.com/shoalmq/shoal/cluster/backup"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/config"
-	"github.com/shoalmq/shoal/cmd/shoal/internal/server"
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
@@ -135,50 +134,57 @@ func TestDefaultOwnerOfAnonymousSession(t *testing.T) {
 	})
 }
 
-// TestDefaultOwnerOfStoredSession: a session of an earlier format, also from a backup, is its user's if the node knows the
-// name. Any other goes to whoever logs in next. A backup of the present format has all owners.
+// withoutOwners makes a backup like one of 0.8.0, whose sessions do not say whether they have a user.
+func withoutOwners(file string) {
+	r, err := backup.NewReader(bytes.NewReader(mustRead(file)))
+	must(err)
+	var old bytes.Buffer
+	w, err := backup.NewWriter(&old)
+	must(err)
+	for isEnd := false; !isEnd; {
+		b, err := r.Next()
+		must(err)
+		for _, s := range b.Rows.GetSessions() {
+			s.HasUser = false
+		}
+		must(w.Write(b))
+		isEnd = b.End != nil
+	}
+	must(os.WriteFile(file, old.Bytes(), 0o600))
+}
+
+// TestDefaultOwnerOfStoredSession: a session of an earlier format is its user's if the node knows the name. Any other goes to
+// whoever logs in next. A backup of the present format has all owners.
 func TestDefaultOwnerOfStoredSession(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		k, version := newCredentials(t), uint32(logformat.FormatLoans)
 		const settings = "password-file: DIR/passwords\nauthentication: [{cluster: {}}, {jwt: {algorithms: [HS256], secret-file: DIR/token-key}}]"
-		p := servertest.NewCluster(t, servertest.Options{
-			Founders: 1, Flags: []string{"--shards=1"}, Config: strings.ReplaceAll(settings, "DIR", k.dir),
-			Prepare: func(_ *node, _ *config.Config, env *server.Env) { env.Version = version },
-		}).Start().Process(0)
-		n := &usersNode{t, p, describe(t, p)}
+		k := newCredentials(t)
+		n := k.start(1, settings)[0]
 		k.add(n, "joe")
 		resume := func(want packet.Code, login, user, client string) {
 			t.Helper()
 			k.expect(want, n, mainEntrance, login, user, client, mqtttest.Resume(), mqtttest.Expiry(3600)).Close()
 		}
-		resume(0, "password file", "bob", "of-file")
-		resume(0, "password file", "ann", "of-file") // as on the nodes that are not upgraded yet
+		resume(0, "password file", "ann", "of-file")
 		resume(0, "cluster", "joe", "of-cluster")
 		resume(0, "token", "eve", "of-token")
 		resume(0, "none", "", "of-nobody")
-		backup := filepath.Join(k.dir, "backup")
-		n.says("backup " + backup)
-
-		version = 0
-		n.d = restart(t, n.d)
-		time.Sleep(10 * time.Second)
-		for _, client := range []string{"of-file", "of-cluster", "of-token"} {
-			resume(packet.CodeClientIdentifierNotValid, "password file", "bob", client)
-		}
-		resume(0, "token", "eve", "of-token")
-		resume(0, "password file", "bob", "of-nobody")
-		resume(packet.CodeClientIdentifierNotValid, "password file", "ann", "of-nobody")
+		file := filepath.Join(k.dir, "backup")
+		n.says("backup " + file)
+		withoutOwners(file)
 
 		n = k.start(1, settings)[0]
-		n.says("restore " + backup)
+		n.says("restore " + file)
 		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-file")
 		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-cluster")
 		resume(0, "password file", "ann", "of-file")
+		resume(0, "password file", "bob", "of-nobody")
+		resume(packet.CodeClientIdentifierNotValid, "password file", "ann", "of-nobody")
 
 		resume(0, "token", "eve", "of-token")
-		n.says("backup " + backup + "2")
+		n.says("backup " + file + "2")
 		n = k.start(1, settings)[0]
-		n.says("restore " + backup + "2")
+		n.says("restore " + file + "2")
 		resume(packet.CodeClientIdentifierNotValid, "password file", "bob", "of-token")
 	})
 }

@@ -20,11 +20,7 @@ var _ = newReport("/api/v1/drops", func(n *Node, ctx context.Context, _ Params) 
 	return page, err
 })
 
-var (
-	askLosses = newQuestion("losses", (*Node).localLosses)
-	// Only nodes of 0.8.0 ask this.
-	_ = newQuestion("drops", (*Node).localDrops)
-)
+var askLosses = newQuestion("losses", (*Node).localLosses)
 
 type lossesQuery struct{ WithPast bool }
 
@@ -64,13 +60,4 @@ func (n *Node) lossSources(withPast bool) (sources []losses.Source) {
 		sources = append(sources, s)
 	}
 	return sources
-}
-
-func (n *Node) localDrops(none) (list []types.Drop) {
-	for _, s := range n.lossSources(false) {
-		for _, reason := range slices.Sorted(maps.Keys(s.Counts)) {
-			list = append(list, types.Drop{Node: s.Node, Where: s.Where, Reason: reason, Messages: s.Counts[reason]})
-		}
-	}
-	return list
 }

@@ -25,7 +25,7 @@ const (
 	upgradeCheckTimeout = 20 * time.Second
 	// probeTimeout equals the timeout of the chart's readiness probe.
 	probeTimeout = 3 * time.Second
-	// defaultJobTimeout is for older charts, which do not tell theirs.
+	// defaultJobTimeout is the deadline of a job that is told none.
 	defaultJobTimeout = 180 * time.Second
 	// jobMargin lets the job end with its reason before its deadline, at which Kubernetes deletes the pod and its log.
 	jobMargin = kubernetesTimeout + 5*time.Second
@@ -36,16 +36,14 @@ const (
 		"`kubectl delete secret -n %s -l owner=helm,name=%s,status=pending-rollback`\n"
 )
 
-// WithUpgradeCheck makes the version command check an upgrade if the chart's job asks for it. The job
-// has no command of its own, because it also has to pass with the image of a release that lacks one.
+// WithUpgradeCheck makes the version command check an upgrade if the chart's job asks for it.
 func WithUpgradeCheck(version *cobra.Command, check ConfigCheck) *cobra.Command {
-	// A flag and no variable, so that a release that cannot remove nodes fails.
 	removes := version.Flags().Bool("remove-surplus-nodes", false, "for the job of the Helm chart")
 	version.Flags().Lookup("remove-surplus-nodes").Hidden = true
 	version.PostRunE = func(cmd *cobra.Command, _ []string) error {
 		u := upgradeFromEnv(os.Getenv)
 		u.checkConfig = check
-		if u.removes = *removes; u.set == "" && u.unchecked == "" {
+		if u.removes = *removes; u.set == "" {
 			return nil
 		}
 		err := u.run(cmd.Context(), cmd.OutOrStdout())
@@ -59,9 +57,9 @@ func WithUpgradeCheck(version *cobra.Command, check ConfigCheck) *cobra.Command 
 
 // upgrade describes the StatefulSet as the chart is about to change it.
 type upgrade struct {
-	// One of these is the StatefulSet's name: unchecked, if the restarts of its pods need no check. Releases up to
-	// 0.6.0 check them whenever they get set.
-	set, unchecked string
+	set string // the name of the StatefulSet
+	// isUnchecked: the restarts of its pods need no check.
+	isUnchecked bool
 
 	release, namespace string
 
@@ -82,10 +80,11 @@ type upgrade struct {
 	reserve     uint64 // the disk space that a node must have left after it has got a replica
 }
 
-// upgradeFromEnv reads the variables of the chart's job. That of an older chart has only set, checksum and image.
+// upgradeFromEnv reads the variables of the chart's job.
 func upgradeFromEnv(getenv func(string) string) upgrade {
+	unchecked := getenv("SHOAL_UPGRADE_UNCHECKED_STATEFULSET")
 	u := upgrade{
-		set: getenv("SHOAL_UPGRADE_STATEFULSET"), unchecked: getenv("SHOAL_UPGRADE_UNCHECKED_STATEFULSET"),
+		set: cmp.Or(getenv("SHOAL_UPGRADE_STATEFULSET"), unchecked), isUnchecked: unchecked != "",
 		release: getenv("SHOAL_UPGRADE_RELEASE"), namespace: getenv("SHOAL_UPGRADE_NAMESPACE"),
 		checksum: getenv("SHOAL_UPGRADE_CHECKSUM"), image: getenv("SHOAL_UPGRADE_IMAGE"),
 		args: strings.FieldsFunc(getenv("SHOAL_UPGRADE_ARGS"), func(r rune) bool { return r == '\n' }),
@@ -101,8 +100,7 @@ func upgradeFromEnv(getenv func(string) string) upgrade {
 	return u
 }
 
-func (u upgrade) name() string     { return cmp.Or(u.set, u.unchecked) }
-func (u upgrade) pod(i int) string { return fmt.Sprint(u.name(), "-", i) }
+func (u upgrade) pod(i int) string { return fmt.Sprint(u.set, "-", i) }
 
 // run is the whole job.
 func (u upgrade) run(ctx context.Context, out io.Writer) error {
@@ -131,9 +129,6 @@ func (u upgrade) run(ctx context.Context, out io.Writer) error {
 
 // await returns nil when the StatefulSet may change. timeout is how long it waits for nodes that are not ready.
 func (u upgrade) await(ctx context.Context, k *kubernetes, timeout time.Duration, out io.Writer) error {
-	if u.replicas == 0 && u.maxReplicas == 0 {
-		return u.awaitRollout(ctx, k, timeout, out)
-	}
 	set, err := u.readSet(ctx, k)
 	if err != nil {
 		return fmt.Errorf("%w. %s", err, skipCheckHint)
@@ -141,7 +136,7 @@ func (u upgrade) await(ctx context.Context, k *kubernetes, timeout time.Duration
 		return nil
 	}
 	from, to := set.Spec.Replicas, u.podsAfter(set)
-	nodes := &Cluster{Set: u.name(), Addrs: u.podAddrs(k, from), Token: u.token, Patience: timeout, Out: out}
+	nodes := &Cluster{Set: u.set, Addrs: u.podAddrs(k, from), Token: u.token, Patience: timeout, Out: out}
 	if most := max(to, u.maxReplicas); u.token != "" && from > 0 {
 		if u.removes {
 			err = nodes.Recall(ctx, most, from)
@@ -149,7 +144,7 @@ func (u upgrade) await(ctx context.Context, k *kubernetes, timeout time.Duration
 			fmt.Fprintln(out, err)
 		}
 	}
-	if err == nil && u.set != "" {
+	if err == nil && !u.isUnchecked {
 		err = u.awaitRollout(ctx, k, timeout, out)
 	}
 	if err == nil && to < from {
@@ -240,12 +235,12 @@ func (p *nodePod) node() (image, addr string) {
 // readSet returns nil before the first installation.
 func (u upgrade) readSet(ctx context.Context, k *kubernetes) (*statefulSet, error) {
 	var set statefulSet
-	code, err := k.call(ctx, http.MethodGet, "/apis/apps/v1/namespaces/"+k.namespace+"/statefulsets/"+u.name(), nil, &set)
+	code, err := k.call(ctx, http.MethodGet, "/apis/apps/v1/namespaces/"+k.namespace+"/statefulsets/"+u.set, nil, &set)
 	if code == http.StatusNotFound {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("ask Kubernetes for the StatefulSet %s, which network policies must allow: %w", u.name(), err)
+		return nil, fmt.Errorf("ask Kubernetes for the StatefulSet %s, which network policies must allow: %w", u.set, err)
 	}
 	return &set, nil
 }

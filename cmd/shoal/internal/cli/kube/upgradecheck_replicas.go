@@ -81,10 +81,10 @@ func (u upgrade) keepReplicasHint(set *statefulSet) string {
 			`{"op":"remove","path":"/metadata/managedFields/%[1]d/fieldsV1/f:spec/f:replicas"}`, i, set.Metadata.ManagedFields[i].Manager))
 	}
 	if len(patch) > 0 {
-		steps = append(steps, fmt.Sprintf("run `kubectl patch -n %s statefulset/%s --type=json -p '[%s]'`", u.namespace, u.name(), strings.Join(patch, ",")))
+		steps = append(steps, fmt.Sprintf("run `kubectl patch -n %s statefulset/%s --type=json -p '[%s]'`", u.namespace, u.set, strings.Join(patch, ",")))
 	}
 	if had, _ := set.lastAppliedReplicas(); had {
-		steps = append(steps, fmt.Sprintf("delete the line replicas with `kubectl apply edit-last-applied -n %s statefulset/%s`", u.namespace, u.name()))
+		steps = append(steps, fmt.Sprintf("delete the line replicas with `kubectl apply edit-last-applied -n %s statefulset/%s`", u.namespace, u.set))
 	}
 	if len(steps) == 0 {
 		return ""

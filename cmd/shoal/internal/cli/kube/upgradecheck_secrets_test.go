@@ -41,7 +41,7 @@ func TestFaultySecretLeavesAWay(t *testing.T) {
 		{set: "shoal", checksum: "b", image: "old", replicas: 3},
 		{set: "shoal", checksum: "a", image: "new", replicas: 3},
 		{set: "shoal", checksum: "a", image: "old", replicas: 5},
-		{unchecked: "shoal", checksum: "b", image: "old", replicas: 3},
+		{set: "shoal", isUnchecked: true, checksum: "b", image: "old", replicas: 3},
 		{set: "not-installed", checksum: "a", image: "old", replicas: 3},
 	} {
 		value := ignoreSecretValue.FindStringSubmatch(fmt.Sprint(judge(u, "typo")))

@@ -201,10 +201,10 @@ func TestUpgradeOfOldReleaseNeedsAllStopped(t *testing.T) {
 func TestReleaseOfPods(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ chart, nodes, want string }{
-		{"0.9.0", "0.8.0 v0.7.0", "v0.7.0"},
-		{"0.7.0", "0.8.0-dev+84fd7c3c 0.10.0 v1.0.0", ""},
+		{"0.10.0", "0.9.0 v0.8.0", "v0.8.0"},
+		{"0.7.0", "0.9.0-dev+9d1e86c0 0.10.0 v1.0.0", ""},
 		{"0.3.0", "d1e9a1cb d1e9a1cb", "0.3.0"},
-		{"0.8.0", "own own", ""},
+		{"0.9.0", "own own", ""},
 		{"0.7.0", "0.7.0", ""},
 	} {
 		var set statefulSet
@@ -263,7 +263,7 @@ func TestUpgradeCheckWatches(t *testing.T) {
 		if refused == "" {
 			patience = time.Hour
 		}
-		err := upgrade{set: "shoal"}.await(t.Context(), &kubernetes{base: api.URL, client: api.Client()}, patience, io.Discard)
+		err := upgrade{set: "shoal"}.awaitRollout(t.Context(), &kubernetes{base: api.URL, client: api.Client()}, patience, io.Discard)
 		expectRefusal(t, later, err, refused)
 	}
 }

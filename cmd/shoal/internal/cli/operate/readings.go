@@ -226,9 +226,6 @@ func (q *readingsQuery) fetch(ctx context.Context, values url.Values, isLast boo
 	values = maps.Clone(values)
 	for {
 		page, err := q.page(ctx, values)
-		if cli.ExitCode(err) == cli.ExitUsage {
-			page, err = q.page(ctx, q.forPreviousRelease(values))
-		}
 		if err != nil {
 			return nil, err
 		}
@@ -238,16 +235,6 @@ func (q *readingsQuery) fetch(ctx context.Context, values url.Values, isLast boo
 		values.Set("cursor", page.Next)
 		values.Set("count", "false")
 	}
-}
-
-// forPreviousRelease returns the parameters that a node of 0.8.0 takes. It refuses count, and the windows auto and 0.
-func (q *readingsQuery) forPreviousRelease(values url.Values) url.Values {
-	old := maps.Clone(values)
-	old.Del("count")
-	if old.Del("window"); values.Has("window") && q.window > 0 {
-		old.Set("window", q.window.String())
-	}
-	return old
 }
 
 // page takes an answer of any size, unlike api.call.

@@ -234,9 +234,7 @@ func (im *importer) count(u *userfile.User, result types.ImportResult) {
 		im.report.Created++
 	case types.ImportReplaced:
 		im.report.Replaced++
-		if result.Fields != nil { // a node of 0.8.0 does not say
-			im.report.Changes = append(im.report.Changes, importChange{u.Line, u.Name, result.Fields})
-		}
+		im.report.Changes = append(im.report.Changes, importChange{u.Line, u.Name, result.Fields})
 	case types.ImportUnchanged:
 		im.report.Unchanged++
 	case types.ImportExists:
@@ -267,10 +265,7 @@ func (im *importer) ask(ctx context.Context, users []*userfile.User, replace, dr
 		request.Users[i] = u.UserRecord
 	}
 	err = im.post(ctx, "/api/v1/users/import", request, &answer)
-	switch {
-	case err != nil && replace && strings.Contains(err.Error(), `"update"`):
-		err = errors.New("the node runs 0.8.0 or earlier, where --replace would clear what the file has no column for: upgrade it, or ask an upgraded node")
-	case err == nil && len(answer.Results) != len(users):
+	if err == nil && len(answer.Results) != len(users) {
 		err = fmt.Errorf("the node has answered for %d users of %d", len(answer.Results), len(users))
 	}
 	return answer, err

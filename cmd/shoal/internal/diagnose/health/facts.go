@@ -167,7 +167,7 @@ type Queue struct {
 
 // Clients names some of Count clients that have the same trouble.
 type Clients struct {
-	// Named has those with the most messages, the worst first. NamedMessages has these numbers; nodes of 0.8.0 omit it.
+	// Named has those with the most messages, the worst first. NamedMessages has these numbers.
 	Named         []string
 	NamedMessages []uint64
 	Count         int

@@ -49,9 +49,7 @@ func (l *List) IsComplete() bool {
 // Answer is the List of one history.
 type Answer struct {
 	List
-	// These are always true: a node of 0.8.0 distrusts an answer without them.
-	IsExact, KnowsRows, KnowsWindow bool
-	// KnowsUnfit is false at a node of 0.8.0, which skips the rows that a threshold does not fit, and ignores Part.Shared.
+	// KnowsUnfit is always true: a node of 0.9.0 distrusts an answer without it.
 	KnowsUnfit bool
 }
 

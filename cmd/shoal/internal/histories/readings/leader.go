@@ -83,7 +83,7 @@ func (all *Indexes) List(p Part) Answer {
 	case u.turn <- struct{}{}:
 		defer func() { <-u.turn }()
 	case <-ctx.Done():
-		return Answer{List: List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, IsExact: true, KnowsRows: true, KnowsWindow: true, KnowsUnfit: true}
+		return Answer{List: List{Problems: []string{problem(p.History, errors.New("its leader is busy"))}}, KnowsUnfit: true}
 	}
 	err := all.update(ctx, u, p.History, &p, requestPastTime)
 	a := u.list(&p, time.Now(), err == nil)

@@ -24,8 +24,8 @@ type Part struct {
 	History string
 	// It has the topics that match one of Topics and none of Excluded, which other histories answer for.
 	Topics, Excluded []string
-	// Shared has the keys of other histories. Unless KnowsShared, the leader goes on with those that it was given last: a node of
-	// 0.8.0 sends none, and each change makes a new index.
+	// Shared has the keys of other histories. Unless KnowsShared, the leader goes on with those that it was given last, because
+	// each change makes a new index.
 	Shared      []definition.SharedKeys `json:",omitempty"`
 	KnowsShared bool                    `json:",omitempty"`
 }
@@ -207,14 +207,14 @@ func (q *Query) keyOfRow(r *Row) sortKey {
 // list answers from what the index has. Unless isCurrent, the history may have messages that the index has not heard of.
 func (x *index) list(p *Part, now time.Time, isCurrent bool) (a Answer) {
 	x.sort()
-	if a.IsExact, a.Full = true, x.losses.touch(p.Filter); len(x.unread) > 0 {
+	if a.Full = x.losses.touch(p.Filter); len(x.unread) > 0 {
 		a.SearchingBefore = time.UnixMicro(int64(x.unread[len(x.unread)-1].wallUs)).UTC()
 	}
 	if a.Full {
 		a.FullAt = strings.ToValidUTF8(slices.MaxFunc(x.losses, func(a, b loss) int { return cmp.Compare(a.end, b.end) }).prefix, "")
 	}
 	l := newLister(x, p, now)
-	if a.KnowsRows, a.KnowsWindow, a.KnowsUnfit = true, true, true; !isCurrent {
+	if a.KnowsUnfit = true; !isCurrent {
 		l.view.frontier = math.MaxUint64
 	}
 	size := 0

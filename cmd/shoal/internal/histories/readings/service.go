@@ -137,7 +137,7 @@ func (s *Service) askAll(ctx context.Context, q *Query, parts []leaderPart) []*A
 	return answers
 }
 
-// splitPageRows is large, because at a leader of 0.8.0 each page is a pass over the index.
+// splitPageRows is how many rows listSplitRows asks for at a time.
 const splitPageRows = 20_000
 
 // listSplitRows answers if a row may have topics in several histories. No leader can mark such a row, so all rows come
@@ -175,20 +175,11 @@ func (s *Service) ask(ctx context.Context, node string, p Part) Answer {
 	a, err := s.cluster.Ask(ctx, node, p)
 	if err != nil {
 		a.Problems = []string{problem(p.History, fmt.Errorf("its leader, node %s, does not answer", node))}
-	} else if !a.KnowsUnfit && p.needsNewLeader(&a) {
-		a.Problems = append(a.Problems, problem(p.History, fmt.Errorf("its leader, node %s, cannot check all of these topics until it is upgraded", node)))
 	}
-	if p.IsWindowAuto { // a leader of 0.8.0 would not know this
+	if p.IsWindowAuto { // the leader is not told
 		a.Problems = slices.DeleteFunc(a.Problems, func(text string) bool { return text == problem(p.History, errShortHistory) })
 	}
 	return a
-}
-
-// needsNewLeader reports whether the answer of a node of 0.8.0 may pass a row that cannot be checked.
-func (p *Part) needsNewLeader(a *Answer) bool {
-	return len(p.Limits) > 0 && (len(a.Similar) > 0 ||
-		a.Skipped > 0 && slices.ContainsFunc(slices.Collect(maps.Keys(p.Limits)), p.namesReading) ||
-		a.Topics > 0 && slices.ContainsFunc(p.Shared, func(s definition.SharedKeys) bool { return s.Overlaps(cmp.Or(p.Filter, "#")) }))
 }
 
 // merge joins the answers of histories.

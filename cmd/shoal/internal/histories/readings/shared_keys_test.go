@@ -24,7 +24,7 @@ func TestKeysOfAllHistoriesApply(t *testing.T) {
 		expect(t, list(t, q, young, old), byDevice)
 		read := old.read
 		if a, err := (testCluster{old}).Ask(t.Context(), "old", Part{Query: Query{Limit: 9}}); err != nil || a.Topics != 3 || old.read != read {
-			t.Errorf("the question of a node of 0.8.0 has made a new index: %s, %v", text(a.List), err)
+			t.Errorf("a question without the keys of others has made a new index: %s, %v", text(a.List), err)
 		}
 
 		for _, c := range []struct {

@@ -1,7 +1,6 @@
 package readings
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -88,27 +87,6 @@ func TestRowInTwoHistoriesFits(t *testing.T) {
 	a, b := historyOf("a", "p/+/temp", "p/1/temp 21"), historyOf("b", "p/+/data", `p/1/data {"temp":30}`, `p/2/data {"temp":95}`)
 	if l := list(t, Query{GroupLevel: 2, Limits: limitsOf("temp"), Only: "marked"}, a, b); len(l.Items) != 1 || l.Items[0].Topic != "p/2" {
 		t.Error(text(l))
-	}
-}
-
-// previousRelease has leaders that skip the rows which a threshold does not fit.
-type previousRelease struct{ testCluster }
-
-func (c previousRelease) Ask(ctx context.Context, node string, p Part) (Answer, error) {
-	a, err := c.testCluster.Ask(ctx, node, p)
-	a.KnowsUnfit, a.Skipped, a.Unchecked = false, a.Skipped+a.Unchecked, 0
-	return a, err
-}
-
-func TestPreviousReleasePassesNoUnfitRow(t *testing.T) {
-	s := New(previousRelease{testCluster{historyOf("h", "#", "p/a/temp 21", `p/b/temp {"v":95}`, `q/a {"data":{"temp":95}}`)}})
-	for _, c := range []struct {
-		filter, field string
-		isComplete    bool
-	}{{"p/+/temp", "", false}, {"q/#", "temp", false}, {"p/#", "", true}, {"p/a/temp", "", true}} {
-		if l, err := s.List(t.Context(), Query{Filter: c.filter, Limits: limitsOf(c.field), Limit: 9}); err != nil || l.IsComplete() != c.isComplete {
-			t.Errorf("%+v: %q, %v", c, l.Problems, err)
-		}
 	}
 }
 
