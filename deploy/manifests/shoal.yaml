@@ -1,6 +1,6 @@
 # Shoal without helm: three nodes in the namespace default, made from helm/shoal by
 # go test ./cmd/shoal -run Manifest -update
-# Push the image (deploy/Dockerfile) to a registry of yours, and name it here in place of shoal:0.9.0-dev. Then:
+# Push the image (deploy/Dockerfile) to a registry of yours, and name it here in place of shoal:0.10.0-dev. Then:
 # kubectl apply -n default -f deploy/manifests/shoal.yaml
 ---
 apiVersion: networking.k8s.io/v1
@@ -12,8 +12,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   podSelector:
     matchLabels:
@@ -43,8 +43,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   maxUnavailable: 1
   selector:
@@ -61,8 +61,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
@@ -73,8 +73,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -93,8 +93,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: shoal-secrets}
 subjects: [{kind: ServiceAccount, name: shoal-secrets, namespace: "default"}]
 ---
@@ -107,8 +107,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   podSelector:
     matchLabels:
@@ -129,8 +129,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   backoffLimit: 20
   template:
@@ -188,7 +188,7 @@ spec:
             - --client-hosts=127.0.0.1
             - --users=shoal-users
             - --user=shoal
-          image: shoal:0.9.0-dev
+          image: shoal:0.10.0-dev
           imagePullPolicy: IfNotPresent
           name: secrets
           resources:
@@ -233,8 +233,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   schedule: "17 3 1 * *"
   concurrencyPolicy: Forbid
@@ -296,7 +296,7 @@ spec:
                 - --client-hosts=127.0.0.1
                 - --users=shoal-users
                 - --user=shoal
-              image: shoal:0.9.0-dev
+              image: shoal:0.10.0-dev
               imagePullPolicy: IfNotPresent
               name: secrets
               resources:
@@ -342,8 +342,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   type: ClusterIP
   selector:
@@ -365,8 +365,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -388,8 +388,8 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
-    helm.sh/chart: shoal-0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 automountServiceAccountToken: false
 ---
 apiVersion: apps/v1
@@ -401,9 +401,9 @@ metadata:
     app.kubernetes.io/instance: shoal
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
-    app.kubernetes.io/version: 0.9.0-dev
+    app.kubernetes.io/version: 0.10.0-dev
     checksum/pods: 3b33f5e7012ff1a6
-    helm.sh/chart: shoal-0.9.0-dev
+    helm.sh/chart: shoal-0.10.0-dev
 spec:
   serviceName: shoal-headless
   replicas: 3
@@ -440,7 +440,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: shoal
-          image: "shoal:0.9.0-dev"
+          image: "shoal:0.10.0-dev"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false
@@ -529,7 +529,7 @@ spec:
             - {name: clients, mountPath: /etc/shoal/clients, readOnly: true}
             - {name: users, mountPath: /etc/shoal/users, readOnly: true}
         - name: fencing-agent
-          image: "shoal:0.9.0-dev"
+          image: "shoal:0.10.0-dev"
           imagePullPolicy: IfNotPresent
           securityContext:
             allowPrivilegeEscalation: false

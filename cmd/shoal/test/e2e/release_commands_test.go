@@ -164,6 +164,25 @@ var scriptLines = map[string][]scriptLine{"0.3.0": {
 	{"unknown --help", 2, ""},
 	{"config check --data-dir={dir}/data --expire-in-flight --client-status --client-status-details --commit-interval=0s", 0, ""},
 	{"config check --data-dir={dir}/data --commit-interval=1ms", 2, ""},
+}, "0.9.0": {
+	{"tenant add acme --max-sessions=5 {api}", 0, ""},
+	{"tenant add acme {api}", 1, ""},
+	{"tenant set acme --max-connections=2 {api}", 0, ""},
+	{"tenant list {api}", 0, "TENANT,STATE,MOUNTPOINT,CONNECTIONS,SESSIONS,RETAINED,QUEUED,RECEIVED,SENT,AT LIMIT,DESCRIPTION,MANAGED BY"},
+	{"tenant show unknown {api}", 1, ""},
+	{"tenant disable acme {api}", 0, ""},
+	{"tenant enable acme {api}", 0, ""},
+	{"tenant remove acme --dry-run {api}", 0, ""},
+	{"export {api}", 0, ""},
+	{"export --schema", 0, ""},
+	{"apply {dir}/definitions.yaml --dry-run {api}", 0, ""},
+	{"apply {dir}/definitions.yaml {api}", 0, ""},
+	{"apply {dir}/wrong {api}", 2, ""},
+	{"erase t --force {api}", 0, ""},
+	{"erase {api}", 2, ""},
+	{"history replay kept --to=nobody {api}", 1, ""},
+	{"history replay kept {api}", 2, ""},
+	{"config check --data-dir={dir}/data --queue-overflow=auto --session-owner=auto --allow-control-characters", 0, ""},
 }}
 
 // addedColumns has what a release has appended to the last table of an earlier line.
@@ -173,6 +192,8 @@ var addedColumns = map[string]map[string]string{"0.5.0": {
 	"history list {api}":             ",REACH,EXPECTED",
 }, "0.6.0": {
 	"user export --format=csv {api}": ",only_certificate",
+}, "0.9.0": {
+	"user list {api}": ",MANAGED BY,TENANT",
 }}
 
 // linesOf returns the scriptLines that hold for a release.
@@ -221,9 +242,10 @@ func runScriptLines(t *testing.T, shoal string, lines []scriptLine, moreColumns 
 	t.Parallel()
 	n, dir := startListedNode(t), t.TempDir()
 	for name, text := range map[string]string{
-		"wrong":          "unknown-key: 1\n",
-		"mosquitto.conf": "listener 1883\nauth_plugin other.so\n",
-		"users.csv":      "user,expires\ngood,\nbad,someday\n",
+		"wrong":            "unknown-key: 1\n",
+		"mosquitto.conf":   "listener 1883\nauth_plugin other.so\n",
+		"definitions.yaml": "tenants: [{name: applied}]\n",
+		"users.csv":        "user,expires\ngood,\nbad,someday\n",
 	} {
 		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}

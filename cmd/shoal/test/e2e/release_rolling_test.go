@@ -58,6 +58,8 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 	storeBodies(s.cluster, func() {})
 	storeChannels(s.cluster, func() {})
 	storeLimited(s.cluster, func() {})
+	storeTenants(s.cluster, func() {})
+	storeErased(s.cluster, func() {})
 	clients := chaosConfig(t, 0, 0).load()
 	clients.pace = max(clients.pace, 200*time.Millisecond) // most of the time goes to waiting for nodes
 	l := startLoad(t, s.cluster, clients)
@@ -87,6 +89,8 @@ func TestReleaseRollingUpgrade(t *testing.T) {
 				checkReadings(n)
 				checkGateway(n)
 				checkChannels(n)
+				checkTenants(n, addr)
+				checkErased(n)
 			}
 		}
 	}

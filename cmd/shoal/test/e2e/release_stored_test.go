@@ -53,6 +53,9 @@ func hasLightQueues(r releasetest.Release) bool { return r.LogEntries >= 17 }
 // and a history's device for some of its topics.
 func hasLoans(r releasetest.Release) bool { return r.LogEntries >= 18 }
 
+// hasTenants reports whether a release has tenants, and what came with them: apply, erases, and the periods of a history.
+func hasTenants(r releasetest.Release) bool { return r.LogEntries >= 19 }
+
 // ownShoal runs a command of the program that the node runs.
 func (n *node) ownShoal(args ...string) string {
 	n.t.Helper()
@@ -116,6 +119,10 @@ func (f fixture) write(t *testing.T, end func(*node)) {
 		halfWay = func() {
 			o.Shares.store(c, func() { o.Roles.store(n, func() { o.Spools.store(c, func() { definitions.store(c, checkpoint) }) }) })
 		}
+	}
+	if hasTenants(f.release) {
+		write := checkpoint
+		checkpoint = func() { storeErased(c, func() { storeTenants(c, write) }) }
 	}
 	if hasLoans(f.release) {
 		write := checkpoint
@@ -252,6 +259,10 @@ func (f fixture) prepare(t *testing.T, c *cluster) (check func(isRestored bool))
 			}
 			if hasLoans(f.release) {
 				checkChannels(n)
+			}
+			if hasTenants(f.release) {
+				checkTenants(n, listeners[n])
+				checkErased(n)
 			}
 		}
 		if hasLightQueues(f.release) {

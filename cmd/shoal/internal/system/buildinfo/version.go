@@ -8,7 +8,7 @@ import (
 )
 
 // Development is the version of a program that is no release. The chart and the change log have it too.
-const Development = "0.9.0-dev"
+const Development = "0.10.0-dev"
 
 // Linked is the version that the linker has set, if any. Package main sets it before anything runs.
 var Linked string
