@@ -175,12 +175,12 @@ var scriptLines = map[string][]scriptLine{"0.3.0": {
 	{"tenant remove acme --dry-run {api}", 0, ""},
 	{"export {api}", 0, ""},
 	{"export --schema", 0, ""},
-	{"apply {dir}/definitions.yaml --dry-run {api}", 0, ""},
+	{"apply {dir}/definitions.yaml --dry-run {api}", 3, ""},
 	{"apply {dir}/definitions.yaml {api}", 0, ""},
 	{"apply {dir}/wrong {api}", 2, ""},
 	{"erase t --force {api}", 0, ""},
 	{"erase {api}", 2, ""},
-	{"history replay kept --to=nobody {api}", 1, ""},
+	{"history replay kept --since=1h --to=nobody {api}", 1, ""},
 	{"history replay kept {api}", 2, ""},
 	{"config check --data-dir={dir}/data --queue-overflow=auto --session-owner=auto --allow-control-characters", 0, ""},
 }}
@@ -193,7 +193,11 @@ var addedColumns = map[string]map[string]string{"0.5.0": {
 }, "0.6.0": {
 	"user export --format=csv {api}": ",only_certificate",
 }, "0.9.0": {
-	"user list {api}": ",MANAGED BY,TENANT",
+	"user list {api}":                ",MANAGED BY,TENANT",
+	"user groups {api}":              ",MANAGED BY",
+	"user export --format=csv {api}": ",tenant",
+	"connector list {api}":           ",MANAGED BY",
+	"history list {api}":             ",MANAGED BY",
 }}
 
 // linesOf returns the scriptLines that hold for a release.
