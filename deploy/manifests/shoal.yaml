@@ -123,7 +123,7 @@ apiVersion: batch/v1
 kind: Job
 metadata:
   # Another pod wants another job: what is in one cannot change.
-  name: shoal-secrets-4d7ec114
+  name: shoal-secrets-20e47154
   namespace: "default"
   labels:
     app.kubernetes.io/instance: shoal
@@ -402,7 +402,7 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
     app.kubernetes.io/name: shoal
     app.kubernetes.io/version: 0.10.0-dev
-    checksum/pods: 3b33f5e7012ff1a6
+    checksum/pods: 3d1e193115ca578a
     helm.sh/chart: shoal-0.10.0-dev
 spec:
   serviceName: shoal-headless
