@@ -16,8 +16,8 @@ var (
 )
 
 // wakeUps are the effects that only make the leader read its hints again. A release may have more or fewer of them.
-// checkHints checks that none is missing.
-var wakeUps = []string{"ReplayMoved", "Replayed", "Stranded", "StopsMoved", "Reading"}
+// checkHints checks that none is missing. BlockingMoved is the name of StopsMoved up to 0.9.0.
+var wakeUps = []string{"ReplayMoved", "Replayed", "Stranded", "StopsMoved", "BlockingMoved", "Reading"}
 
 // extendedLater are the effects that a release has in fewer cases than its successors. The recordings of these cover
 // them, in all formats.

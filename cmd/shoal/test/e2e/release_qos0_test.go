@@ -94,7 +94,9 @@ func (s *storedQoS0) store(c *cluster, r releasetest.Release, halfWay func()) {
 		must(t, p.subscribe(nil, packet.Subscription{Filter: clients.topic("state/#")}, packet.Subscription{Filter: clients.topic("acknowledged/#"), QoS: 2}))
 	}
 	eventually(t, "QoS 0 messages in heads and tails", func() error {
-		s.publishRound(c)
+		for range 8 { // a tail may need 500 messages, and a look at them takes longer than a round
+			s.publishRound(c)
+		}
 		return errors.Join(wantQueuedQoS0(c.nodes[0], r, "qos0-offline"), wantQueuedQoS0(c.nodes[0], r, "qos0-stalled"))
 	})
 	offline.offline()
