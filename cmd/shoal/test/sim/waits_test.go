@@ -392,13 +392,14 @@ func TestNobodyWaitsWithoutNeed(t *testing.T) {
 		sitePlan
 		stops bool // somebody has to be stopped
 	}{
-		"other-topics":    {sitePlan{apps: []app{of(forgottenApp, "plant", "plant"), of(nappingApp, "plant", "plant"), of(wideApp, "guest", "guest")}}, true},
-		"other-tenant":    {sitePlan{apps: []app{of(fleetApp, acme, acme), of(nappingApp, "guest", "guest")}}, true},
-		"two-connections": {sitePlan{apps: []app{of(workerApp, "plant", "plant")}}, true},
-		"bridge-drops":    {sitePlan{apps: []app{of(uplinkApp, "plant", "plant")}, whileOffline: section.OfflineDropQoS0}, false},
-		"mqtt5-waits":     {sitePlan{apps: []app{{forgottenApp, "plant", "guest", packet.V5, packet.QoS1, 0, "erase"}}}, true},
-		"mqtt5-refused":   {sitePlan{apps: []app{{replayApp, "plant", refusedUser, packet.V5, packet.QoS2, 0, "delete"}}}, true},
-		"tenant-total":    {sitePlan{apps: []app{{workerApp, acme, acme, packet.V5, packet.QoS1, 8, ""}}, tenantTotal: smallestDisk / 4}, true},
+		"other-topics":     {sitePlan{apps: []app{of(forgottenApp, "plant", "plant"), of(nappingApp, "plant", "plant"), of(wideApp, "guest", "guest")}}, true},
+		"other-tenant":     {sitePlan{apps: []app{of(fleetApp, acme, acme), of(nappingApp, "guest", "guest")}}, true},
+		"two-connections":  {sitePlan{apps: []app{of(workerApp, "plant", "plant")}}, true},
+		"bridge-drops":     {sitePlan{apps: []app{of(uplinkApp, "plant", "plant")}, whileOffline: section.OfflineDropQoS0}, false},
+		"restored-sleeper": {sitePlan{apps: []app{of(wideApp, "plant", "guest")}, isRestored: true}, false},
+		"mqtt5-waits":      {sitePlan{apps: []app{{forgottenApp, "plant", "guest", packet.V5, packet.QoS1, 0, "erase"}}}, true},
+		"mqtt5-refused":    {sitePlan{apps: []app{{replayApp, "plant", refusedUser, packet.V5, packet.QoS2, 0, "delete"}}}, true},
+		"tenant-total":     {sitePlan{apps: []app{{workerApp, acme, acme, packet.V5, packet.QoS1, 8, ""}}, tenantTotal: smallestDisk / 4}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := plan{settings: usual(1, 2), seed: 1, parts: []string{"waits"}}
