@@ -115,7 +115,7 @@ func TestBacklog(t *testing.T) {
 // TestQueueBlocks: a queue that blocks drops nothing at its own limit, and is named as long as it is full.
 func TestQueueBlocks(t *testing.T) {
 	f, conn := withQueue(t, &shoalpb.QueueLimits{Messages: 990, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK}, 1)
-	if got := stopsOf(f.m); f.m.sessions.byClient["c"].queue.Len() != 1000 || len(got) != 1 || !got[0].Blocks || !slices.Equal(got[0].Filters, []string{"t"}) {
+	if got := stopsOf(f.m); f.m.sessions.byClient["c"].queue.Len() != 1000 || len(got) != 1 || got[0].Policy != shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK || !slices.Equal(got[0].Filters, []string{"t"}) {
 		t.Errorf("%d are queued, and blocking are %v", f.m.sessions.byClient["c"].queue.Len(), got)
 	}
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "c", Conn: conn, Seqs: []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}}})
