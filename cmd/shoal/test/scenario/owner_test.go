@@ -157,7 +157,7 @@ func withoutOwners(file string) {
 // whoever logs in next. A backup of the present format has all owners.
 func TestDefaultOwnerOfStoredSession(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		const settings = "password-file: DIR/passwords\nauthentication: [{cluster: {}}, {jwt: {algorithms: [HS256], secret-file: DIR/token-key}}]"
+		const settings = "allow-anonymous: true\npassword-file: DIR/passwords\nauthentication: [{cluster: {}}, {jwt: {algorithms: [HS256], secret-file: DIR/token-key}}]"
 		k := newCredentials(t)
 		n := k.start(1, settings)[0]
 		k.add(n, "joe")
