@@ -25,6 +25,8 @@ func TestLimitsOver(t *testing.T) {
 				f.SetInt(int64(n + 1))
 			case reflect.Uint16:
 				f.SetUint(uint64(n + 1))
+			case reflect.String:
+				f.SetString([]string{"wait", RefuseWhenStopped}[n])
 			case reflect.Pointer:
 				f.Set(reflect.New(f.Type().Elem()))
 			default:

@@ -29,6 +29,13 @@ func TestRejectedMessagesCostNoGoodOnes(t *testing.T) {
 	}
 }
 
+// awaitRoom waits until all messages are set aside, and the full queue stops no publisher.
+func (r *rig) awaitRoom() {
+	r.t.Helper()
+	r.awaitRows()
+	time.Sleep(time.Second)
+}
+
 // TestBlockingConnectorDropsNoRejectedMessage: at the limit it stops, and says why.
 func TestBlockingConnectorDropsNoRejectedMessage(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
@@ -36,7 +43,7 @@ func TestBlockingConnectorDropsNoRejectedMessage(t *testing.T) {
 			r.target.rejects, d.Queue.Messages, d.Queue.Policy = "bad", 3, shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK
 		})
 		r.publish("t/x", 1, "bad1", "bad2", "bad3")
-		r.awaitRows()
+		r.awaitRoom()
 		r.publish("t/x", 1, "bad4", "1")
 		s := r.awaitStatus("a stop", func(s Status) bool { return strings.Contains(s.Reason, "no room to set more aside") })
 		if strings.Contains(s.Reason+s.LastError, "bad") {
@@ -65,7 +72,7 @@ func startBlockedWithoutRoom(t *testing.T, policy shoalpb.QueuePolicy, maxAttemp
 		})}
 	})
 	r.publish("t/x", 1, "bad1", "bad2", "bad3")
-	r.awaitRows()
+	r.awaitRoom()
 	r.publish("t/x", 1, "blocker")
 	return r, r.awaitStatus("it blocks", func(s Status) bool { return s.BlockedBy != nil }).BlockedBy.ID, isMended
 }

@@ -34,7 +34,7 @@ func definitionFlags(cmd *cobra.Command) func(name string) (histories.Change, er
 	flags := cmd.Flags()
 	topics := flags.StringArray("topic", nil, "a Topic Filter whose messages it keeps; may be repeated")
 	age := flags.Duration("max-age", 0, "retention: how long a message is kept, such as 7d; 0 for no limit")
-	bytes := flags.Uint64("max-bytes", 0, "maximum size of its messages before compression, or unlimited; 1GiB and all that is unread if new and without --max-age")
+	bytes := flags.Uint64("max-bytes", 0, "maximum size before compression, or unlimited; 1GiB and all unread if new and without --max-age")
 	device := flags.StringArray("device", nil, "path of the device in payloads, such as deviceId or deviceId+ch; may be repeated; '' for none")
 	at := flags.StringArray("time", nil, "path of a sample's time in payloads, such as ts; may be repeated; '' for none")
 	format := flags.String("time-format", "", "form of these times, such as '%d.%m.%Y %H:%M:%S', or unix, unix-ms, unix-us or unix-ns")
