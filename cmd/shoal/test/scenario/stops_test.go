@@ -224,8 +224,8 @@ func TestApplicationWithTwoConnections(t *testing.T) {
 					m, err := in.Receive(time.Minute)
 					must(err)
 					out.Write(&packet.Publish{Topic: []byte("plant/result"), Payload: m.(*packet.Publish).Payload, QoS: 1, PacketID: 1})
-					if _, err := out.Receive(time.Minute); err != nil {
-						t.Fatalf("a result is not acknowledged: %v", err)
+					if a, err := out.Receive(time.Minute); err != nil || a.(*packet.Ack).Code.Failed() {
+						t.Fatalf("a result is not acknowledged: %s, %v", mqtttest.Describe(a), err)
 					}
 					in.Write(&packet.Ack{Type: packet.TypePuback, PacketID: m.(*packet.Publish).PacketID})
 					time.Sleep(5 * time.Millisecond)
