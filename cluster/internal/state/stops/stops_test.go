@@ -66,14 +66,11 @@ func TestStopOfANodeHoldsOnlyForItsSubscribers(t *testing.T) {
 func TestBlockBesideThePreviousRelease(t *testing.T) {
 	own := &shoalpb.Slowdown{Stops: []*shoalpb.Stop{{Client: "auto", Filters: []string{"a"}}, {Client: "block", Filters: []string{"b"}, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_BLOCK}}}
 	sent := ForPrevious(own)
-	if len(own.Subscribers) > 0 || len(sent.Subscribers) != 1 || !proto.Equal(sent.Subscribers[0], &shoalpb.Starved{Client: "block", Filters: []string{"b"}, Blocks: true}) {
+	if len(sent.Stops) != 1 || len(sent.Subscribers) != 1 || !proto.Equal(sent.Subscribers[0], &shoalpb.Starved{Client: "block", Filters: []string{"b"}, Blocks: true}) {
 		t.Errorf("it sends %v", sent)
 	}
-	if stops, starved := Split(sent); len(stops) != 2 || starved != nil {
+	sent.Subscribers = append(sent.Subscribers, &shoalpb.Starved{Client: "slow"})
+	if stops, starved := Split(sent); len(stops) != 2 || stops[1].Client != "block" || stops[1].Filters[0] != "b" || len(starved) != 1 {
 		t.Errorf("a node of this release gets %v and %v", stops, starved)
-	}
-	old := &shoalpb.Slowdown{Stops: own.Stops[:1], Subscribers: append(sent.Subscribers, &shoalpb.Starved{Client: "slow"})}
-	if stops, starved := Split(old); len(stops) != 2 || stops[1].Client != "block" || stops[1].Filters[0] != "b" || len(starved) != 1 {
-		t.Errorf("from the previous release it gets %v and %v", stops, starved)
 	}
 }
