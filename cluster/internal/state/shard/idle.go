@@ -208,7 +208,8 @@ func (m *machine) mayBeIdle(s *session) bool {
 
 func (m *machine) makeIdle(s *session, kind IdleKind, growths uint8) {
 	m.index.remove(s)
-	m.index.byLength[kind].Push(indexedQueue{s, QueuePast{uint32(s.queue.Bytes()), uint16(s.queue.Len()), growths}})
+	spare, spareBytes := s.queue.Spare() // a QueueLevel leaves them out
+	m.index.byLength[kind].Push(indexedQueue{s, QueuePast{uint32(s.queue.Bytes() - spareBytes), uint16(s.queue.Len() - spare), growths}})
 	m.index.byAge.Push(deadline{s.waitingSince(), s})
 }
 

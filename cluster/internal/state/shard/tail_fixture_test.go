@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -46,7 +45,10 @@ func (r memRows) SealPart(id, from, to uint64) error {
 	return nil
 }
 
-func (memRows) PutPart(_, _, _ uint64, _ []byte) error { return errors.ErrUnsupported } // package backup tests these
+// PutPart keeps a whole file, which nothing here reads: package backup tests these.
+func (r memRows) PutPart(id, from, _ uint64, data []byte) error {
+	return r.Put(filesBucket, []byte("part "+recordKey(id, from)), data)
+}
 
 func (r memRows) DropBlocks(id, from, to uint64) error {
 	for offset := from; offset < to; offset++ {
