@@ -47,7 +47,7 @@ func stoppedPublishers(f *Facts) []Problem {
 	}
 	p.Summary = fmt.Sprintf("The queue has no room for %s (%s). %s %s, and has %s queued. %s wait.",
 		p.whom(), q.Limit, p.firstOf(), q.presence(), count(q.Messages, "message"), whose)
-	p.Action = freeingAction(&p, q) + refusingAdvice(f)
+	p.Action = freeingAction(&p, q) + refusingAdvice(f, &p)
 	return []Problem{p}
 }
 
@@ -74,15 +74,15 @@ func blockedPublishers(f *Facts) []Problem {
 	}
 	p.Summary = fmt.Sprintf("Publishers wait for the full queue of %s.", p.whom())
 	p.Action = fmt.Sprintf("Let the client read. To free its publishers now, delete its session with its messages: `shoal session delete %s`.", nameOrPlaceholder(p.Affected[0].Name)) +
-		refusingAdvice(f)
+		refusingAdvice(f, &p)
 	return []Problem{p}
 }
 
-// refusingAdvice names the limit for a publisher whose messages for other queues wait too, "" if there is none.
-func refusingAdvice(f *Facts) string {
+// refusingAdvice names the limit for a publisher that waits for a queue of p and has messages for other queues, "" if there is none.
+func refusingAdvice(f *Facts, p *Problem) string {
 	for _, n := range f.Nodes {
 		for _, w := range n.Waits {
-			if w.Refusable != "" {
+			if w.Refusable != "" && (p.MoreAffected > 0 || slices.Contains(p.Affected, owner(w.Subscriber))) {
 				return fmt.Sprintf(" The messages of %q for other queues wait too. If it checks Reason Codes, give its user the limit `when-stopped: refuse`.", w.Refusable)
 			}
 		}
