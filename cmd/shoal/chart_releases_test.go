@@ -16,6 +16,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cmd/shoal/test/charttest"
 	"github.com/shoalmq/shoal/cmd/shoal/test/releasetest"
 )
@@ -298,7 +299,11 @@ func checkValuesOfReleases(t *testing.T, split func(map[string]any) []string) {
 					continue // the release refused it alone
 				}
 				must(err)
-				now, err := renderChart(inYAML(withFormerWindow(withNewNames(charttest.Values([]byte(values))))))
+				upgraded := withNewNames(charttest.Values([]byte(values)))
+				if r.LogEntries < logformat.FormatShortages { // before 0.9.0
+					upgraded = withFormerWindow(upgraded)
+				}
+				now, err := renderChart(inYAML(upgraded))
 				if err != nil {
 					if values == string(whole) || !incomplete.MatchString(values) {
 						t.Errorf("%s %s: %.80s: %v", r.Version, file, values, err)
