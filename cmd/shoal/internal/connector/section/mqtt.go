@@ -61,7 +61,7 @@ type Rule struct {
 	LocalPrefix  string `yaml:"local-prefix,omitempty" doc:"what the topics begin with in this cluster"`
 	RemotePrefix string `yaml:"remote-prefix,omitempty" doc:"what they begin with at the other broker"`
 	WhileOffline string `yaml:"while-offline,omitempty" doc:"for out, what happens to messages while the bridge is not connected: queue (the default), drop-qos0 or drop"`
-	MaxAge       string `yaml:"max-age,omitempty" doc:"for out, messages that have waited longer are dropped, such as 30s; no limit if missing"`
+	MaxAge       string `yaml:"max-age,omitempty" doc:"for out, messages that were stored longer ago are dropped, such as 30s; no limit if missing"`
 }
 
 // The values of Rule.WhileOffline.
