@@ -55,5 +55,7 @@ func TestWaitingMessagesHaveOneBudget(t *testing.T) {
 				c.ExpectAck(packet.TypePuback, id+1, 0)
 			}
 		}
-	}, func(c *broker.Config) { c.MemoryLimit, c.MemoryUsed = limit, func() (_, _, _ uint64) { return 0, 0, 0 } })
+	}, func(c *broker.Config) {
+		c.MemoryLimit, c.MemoryUsed = limit, func() (_, _, _ uint64) { return 0, 0, 0 }
+	})
 }

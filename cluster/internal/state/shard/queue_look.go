@@ -1,7 +1,6 @@
 package shard
 
 import (
-
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
