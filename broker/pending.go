@@ -106,11 +106,11 @@ func (c *conn) limitPending() {
 	}
 }
 
-// pendingLimit returns above how many bytes of pending packets the client is not read. A publisher that may wait
+// pendingLimit returns above how many bytes of pending packets the client is not read. A publisher that waits for room, may wait
 // for a service, or is beyond its Receive Maximum, may have more, because its PINGREQ and its acknowledgements are behind them. Locked.
 func (c *conn) pendingLimit() int {
 	switch hasExcess := c.pending.hasExcess; {
-	case !hasExcess && c.service == nil, !c.broker.hasBurstMemory():
+	case !hasExcess && !c.awaitsRoom && c.service == nil, !c.broker.hasBurstMemory():
 		return maxPendingBytes
 	case hasExcess && c.sender.HasUnfinished(): // its own queue would overflow without them
 		return c.broker.readAheadBytes()

@@ -21,7 +21,8 @@ type publishState struct {
 	waiting     order.Line[*publish] // publishes that cannot be routed yet, in order
 	heldBytes   int                  // size of the messages that Hold has kept
 	refused     []*refusedPart       // they go before waiting: see refused.go
-	awaitsSpace bool                 // the first of refused or waiting needs room
+	needsRoom   bool                 // the first of refused or waiting does
+	awaitsSpace bool                 // and that may take hours, so QoS 0 overtakes it
 	answeredAt  time.Duration        // see Link.noteAnswer
 
 	// flushMu guards no memory. It lets one goroutine at a time send QoS 0 messages ahead of waiting.
@@ -186,9 +187,9 @@ func (l *Link) submit(p *publish) {
 	if l.blocked {
 		p.since = task.BootTime()
 		l.pub.waiting = append(l.pub.waiting, p)
-		awaitsSpace := l.pub.awaitsSpace
+		needsRoom := l.pub.needsRoom
 		l.mu.Unlock()
-		if awaitsSpace && l.holder != nil && l.holder.UnreadAcks() > 0 { // that may give the first one credit
+		if needsRoom && l.holder != nil && l.holder.UnreadAcks() > 0 { // that may give the first one credit
 			l.proc.resumer.add(l)
 		}
 		return
@@ -244,7 +245,7 @@ func (l *Link) postpone(p *publish) {
 	l.pub.waiting = append([]*publish{p}, l.pub.waiting...)
 	var replaced []*publish
 	if p.shortage == nil {
-		replaced, l.pub.awaitsSpace = l.pub.waiting.TakeReplaced(), false
+		replaced, l.pub.needsRoom, l.pub.awaitsSpace = l.pub.waiting.TakeReplaced(), false, false
 	}
 	shortage := p.shortage
 	l.mu.Unlock()
@@ -265,19 +266,26 @@ func (l *Link) postpone(p *publish) {
 // resumeAfterAnswer tries the waiting publishes again, because one of the link's commands has ended. That may be what they
 // wait for, unless they need room. Called with mu held.
 func (l *Link) resumeAfterAnswer() {
-	if l.blocked && !l.pub.awaitsSpace {
+	if l.blocked && !l.pub.needsRoom {
 		l.proc.resumer.add(l)
 	}
 }
 
-// awaitRoom hands a blocked link to the resumer until there may be room. Its messages of QoS 0 do not wait for that.
+// awaitRoom hands a blocked link to the resumer until there may be room. Its messages of QoS 0 do not wait for the end of a
+// shortage. At the limit of one queue they keep their order, because waiting there is the ordinary course.
 func (l *Link) awaitRoom(shortage error) {
+	defer l.proc.resumer.parkForSpace(l, shortage)
+	full, _ := shortage.(session.FullQueue)
 	l.mu.Lock()
+	if l.pub.needsRoom = true; shoalpb.Limit(full.Limit).IsOwn() {
+		l.pub.awaitsSpace = false
+		l.mu.Unlock()
+		return
+	}
 	pass, stay := l.pub.waiting.TakeRegisterOnly()
 	l.mu.Unlock()
 	l.sendAhead(pass, stay)
 	l.releaseFollowers()
-	l.proc.resumer.parkForSpace(l, shortage)
 }
 
 // sendAhead sends the messages in pass to their registers, ahead of the publishes that wait for disk space.
@@ -314,7 +322,7 @@ func (l *Link) resume() {
 			return
 		}
 		if !isBehind && len(l.pub.waiting) == 0 {
-			l.pub.waiting, l.blocked = nil, false
+			l.pub.waiting, l.blocked, l.pub.needsRoom = nil, false, false
 			l.mu.Unlock()
 			l.reportHeld(nil)
 			return

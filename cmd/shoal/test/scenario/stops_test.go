@@ -73,6 +73,24 @@ func TestRepeatOfAWaitingMessageIsThatMessage(t *testing.T) {
 	})
 }
 
+func TestQoS0KeepsItsOrderAtTheLimitOfAQueue(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--queue-overflow=block", "--max-queued-messages=1")
+		listenTo(p, "press", 1, persistent("app")...).Disconnect()
+		panel, plc := listenTo(p, "press", 1), connectReader(p, packet.V311)
+		plc.Publish("press", "1", 1)
+		time.Sleep(time.Second)
+		plc.Write(&packet.Publish{Topic: []byte("press"), Payload: []byte("2"), QoS: 1, PacketID: 9})
+		for _, payload := range []string{"3", "4"} {
+			time.Sleep(2 * time.Second)
+			plc.Publish("press", payload, 0)
+		}
+		plc.Ping()
+		comeBack(p, persistent("app")...)
+		expectArrived(t, numbersOf(untilQuiet(panel)), []int{1, 2, 3, 4})
+	})
+}
+
 // TestBlockStopsOnAllNodes: with either kind of session. Only QoS 1 and 2 of the queue's topics wait, and nothing is lost.
 func TestBlockStopsOnAllNodes(t *testing.T) {
 	for name, options := range map[string][]mqtttest.Option{"clean": {mqtttest.ID("viewer")}, "persistent": persistent("viewer")} {
