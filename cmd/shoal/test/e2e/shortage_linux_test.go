@@ -9,13 +9,14 @@ import (
 
 // TestChaosShortage: subscribers stay away until their queues fill the disks, and nodes with little memory are killed before, during
 // and after that. Nobody has chosen a policy. So every acknowledged message arrives, and the publishers go on by themselves.
-// The clients have MQTT 3.1.1 and 5, and QoS 1 and 2. A long run has real disks in place of a quota.
+// The clients have QoS 1 and 2. Those with MQTT 3.1.1 wait, and those with MQTT 5 ask for refusals. A long run has real disks in place of a quota.
 func TestChaosShortage(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
 	const messageBytes = 16_000
 	r, c, diskBytes := chaosConfig(t, 0, 0), newCluster(t, 3, 3), 24<<20
 	for _, n := range c.nodes {
+		n.configure("limits: {client: {when-stopped: refuse}}")
 		if n.flags = append(n.flags, "--memory-limit=192MiB"); isLong() {
 			diskBytes = 512 << 20
 			n.onDisk(int64(diskBytes))
