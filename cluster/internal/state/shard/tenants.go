@@ -34,7 +34,8 @@ func (m *machine) TenantUsages(payers []uint64) map[uint64]TenantUsage {
 	for s := range m.hints.tenantQueues {
 		payer := m.payerOf(s).User
 		if u, has := all[payer]; has {
-			u.Queued, u.QueuedBytes = u.Queued+uint64(s.queue.Len()), u.QueuedBytes+uint64(s.queue.Bytes())
+			spare, spareBytes := s.queue.Spare() // denied messages take no room
+			u.Queued, u.QueuedBytes = u.Queued+uint64(s.queue.Len()-spare), u.QueuedBytes+uint64(s.queue.Bytes()-spareBytes)
 			all[payer] = u
 		}
 	}

@@ -399,6 +399,7 @@ func TestNobodyWaitsWithoutNeed(t *testing.T) {
 		"restored-sleeper": {sitePlan{apps: []app{of(wideApp, "plant", "guest")}, isRestored: true}, false},
 		"mqtt5-waits":      {sitePlan{apps: []app{{forgottenApp, "plant", "guest", packet.V5, packet.QoS1, 0, "erase"}}}, true},
 		"mqtt5-refused":    {sitePlan{apps: []app{{replayApp, "plant", refusedUser, packet.V5, packet.QoS2, 0, "delete"}}}, true},
+		"denied-in-tenant": {sitePlan{apps: []app{of(wideApp, acme, acme), of(nappingApp, acme, acme)}, tenantTotal: smallestDisk / 16}, false},
 		"tenant-total":     {sitePlan{apps: []app{{workerApp, acme, acme, packet.V5, packet.QoS1, 8, ""}}, tenantTotal: smallestDisk / 4}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
