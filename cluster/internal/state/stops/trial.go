@@ -35,7 +35,9 @@ type Trial struct {
 type trialStep uint8
 
 const (
-	idle trialStep = iota
+	idle     trialStep = iota
+	settling           // earlier acknowledgements may still arrive
+	settled
 	watching
 	passing
 	judging
@@ -51,9 +53,14 @@ func (t *Trial) Pass(readers Progress, random float64) (passes bool, look time.D
 			t.step, look = judging, answerTime
 		}
 		return true, look
-	case idle:
+	case idle, settled:
 		if t.readers = readers; len(t.readers) == 0 {
+			t.step = idle
 			return false, 0
+		}
+		if t.step == idle && t.earned == 0 {
+			t.step = settling
+			return false, answerTime
 		}
 		t.step = watching
 		if t.earned > 0 {
@@ -79,6 +86,8 @@ func (t *Trial) Look(finished func(client string) (uint64, bool)) {
 		moved = max(moved, int(min(now-before, uint64(t.granted))))
 	}
 	switch {
+	case t.step == settling:
+		t.step = settled
 	case t.step == watching && len(t.readers) > 0:
 		t.step, t.granted = passing, max(t.earned, 1)
 		t.left = t.granted

@@ -134,6 +134,7 @@ func (s *sender) awaitAnswer(ctx context.Context) {
 			s.handleAnswer(ctx, a, sent)
 			return
 		case time.Since(sent) <= patience:
+		case s.own != nil && time.Since(sent) <= goesOnWithin: // the node finds out by trial that the reader waits for it
 		case s.asksForRefusals() && !model.mayStop(nil, nil):
 			s.violate("waits, although it has asked for refusals")
 		case !model.mayStop(s.feeds, s.own):
