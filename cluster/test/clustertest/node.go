@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -52,6 +53,8 @@ type Node struct {
 	View     *routing.View
 	Peers    *peers.Peers
 	Log      *slog.Logger
+	// FlushTime is a time.Duration that each flush of its disk takes.
+	FlushTime atomic.Int64
 
 	t    testing.TB
 	name string
@@ -78,7 +81,7 @@ func New(t testing.TB, name string) *Node {
 	cluster := func() string { return ClusterID }
 	n.Peers = peers.New(name, pool, &n.Replicas, n.View, func() []gossip.Member { return nil }, cluster)
 	var err error
-	n.dir, err = storage.Open(t.TempDir(), storage.Options{NodeID: name})
+	n.dir, err = storage.Open(t.TempDir(), storage.Options{NodeID: name, BeforeSync: func(string) { time.Sleep(time.Duration(n.FlushTime.Load())) }})
 	n.must(err)
 	n.logs, err = n.dir.OpenLog(storage.LogOptions{})
 	n.must(err)

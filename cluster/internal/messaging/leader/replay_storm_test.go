@@ -17,6 +17,7 @@ func TestStormPausesOnlyKnownRoutes(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		x.showRoutes()
+		x.FlushTime.Store(int64(time.Millisecond)) // or the directory may have the new route before the replay begins
 		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 		for !x.Peers.Cycle.IsStorm() {
 			x.Peers.Cycle.Join(new(batching.Ticket), batching.Open, func(bool) {})
