@@ -65,7 +65,7 @@ func (c *testCluster) retained() string {
 	for id := uint32(1); id <= uint32(c.parts); id++ {
 		g := leader.Replica{Replica: c.node(c.leader(id)).replicas.Get(id)}
 		g.Read(func(m *leader.Machine) {
-			m.Registers("#", "", m.Clock(), func(r *shoalpb.RegisterInfo) bool {
+			m.Retained().Describe("#", "", m.Clock(), func(r *shoalpb.RegisterInfo) bool {
 				list = append(list, fmt.Sprintf("%s has %d bytes", r.Topic, r.Bytes))
 				return true
 			})

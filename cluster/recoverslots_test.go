@@ -160,7 +160,7 @@ func TestRecoverInATransfer(t *testing.T) {
 				group := n.view.RegisterOf(topic)
 				c.tick(group)
 				c.shard(group, func(m *shard.Machine) {
-					if paused, _ := m.Pause(); paused != 0 || !m.MayRetain(topic) {
+					if paused, _ := m.Pause(); paused != 0 || !m.Retained().MayMatch(topic) {
 						err = errors.New("it is not")
 					}
 				})

@@ -225,7 +225,7 @@ func (list shards) text(clients []string) string {
 		lines = append(lines, list.owed(client))
 	}
 	for _, s := range list {
-		s.m.Retained("#", "", 0, func(m *shoalpb.Message, _ shard.Stored) bool {
+		s.m.Retained().Messages("#", "", 0, func(m *shoalpb.Message, _ shard.Stored) bool {
 			lines = append(lines, "retained "+m.Topic+"="+string(m.Payload))
 			return true
 		})
@@ -575,7 +575,7 @@ func TestRestoredExpiry(t *testing.T) {
 		t.Fatal(err)
 	}
 	left := uint64(0)
-	to[0].m.Retained("a", "", 0, func(m *shoalpb.Message, _ shard.Stored) bool {
+	to[0].m.Retained().Messages("a", "", 0, func(m *shoalpb.Message, _ shard.Stored) bool {
 		left = m.GetExpiryMs()
 		return true
 	})

@@ -15,7 +15,7 @@ import (
 
 func (list shards) retainedCount() (n int) {
 	for _, s := range list {
-		s.m.Retained("#", "", 0, func(*shoalpb.Message, shard.Stored) bool { n++; return true })
+		s.m.Retained().Messages("#", "", 0, func(*shoalpb.Message, shard.Stored) bool { n++; return true })
 	}
 	return n
 }

@@ -52,7 +52,7 @@ func (l *Lead) runControlTopics(ctx context.Context) {
 func (l *Lead) findControlTopics(known map[uint64]bool) (found ControlTopics, hasControl map[uint64]bool) {
 	hasControl, unknown := map[uint64]bool{}, map[uint64][]string{}
 	l.shard.replica.Read(func(m *Machine) {
-		for name := range m.RetainedWithControl() {
+		for name := range m.Retained().WithControl() {
 			found.Retained.add(name)
 		}
 		m.NextMessages(func(client, name string, body uint64) {

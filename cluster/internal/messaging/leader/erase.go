@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -167,9 +168,10 @@ func (p *erasePage) nextRetained(ctx context.Context) (done bool, err error) {
 		return true, nil
 	}
 	p.shard.replica.Read(func(m *Machine) {
-		place, more = m.RetainedBodies(e.Filters[p.at.Filter], string(p.at.Name), func(name string, x shard.HeadEntry) {
+		place, more = m.Retained().Bodies(e.Filters[p.at.Filter], string(p.at.Name), func(name string, b *body.Body) {
 			if p.scanned += eraseItemBytes + len(name); history.ErasedBy(e, name) == int(p.at.Filter) {
-				list, entries = append(list, &shoalpb.ErasedValue{Topic: name, Body: x.Body}), append(entries, x)
+				list = append(list, &shoalpb.ErasedValue{Topic: name, Body: b.Seq})
+				entries = append(entries, shard.HeadEntry{Body: b.Seq, At: b.At, Message: b.Message, Size: b.Bytes()})
 			}
 		})
 	})

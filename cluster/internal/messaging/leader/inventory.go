@@ -108,7 +108,7 @@ func (l *Lead) readRegisters(ctx context.Context, req *shoalpb.RegistersRequest)
 	r := &shoalpb.RegistersReply{}
 	r.NotLeader = !l.readConfirmed(ctx, func(m *Machine, now uint64) {
 		full := false
-		r.After, r.More = m.Registers(req.Filter, req.After, now, func(i *shoalpb.RegisterInfo) bool {
+		r.After, r.More = m.Retained().Describe(req.Filter, req.After, now, func(i *shoalpb.RegisterInfo) bool {
 			if full = len(r.Registers) == int(req.Limit); !full {
 				r.Registers = append(r.Registers, i)
 			}

@@ -67,7 +67,7 @@ func (l *Lead) anyRetained(filters []string) []bool {
 	for page := range slices.Chunk(filters, anyRetainedPage) {
 		l.shard.replica.Read(func(m *Machine) {
 			for _, filter := range page {
-				some = append(some, m.MayRetain(filter))
+				some = append(some, m.Retained().MayMatch(filter))
 			}
 		})
 	}
@@ -89,7 +89,7 @@ func (l *Lead) readRetainedPage(req *shoalpb.RetainedRequest) (r *shoalpb.Retain
 	epoch := l.shard.epoch()
 	l.shard.replica.Read(func(m *Machine) {
 		now = max(l.shard.replica.Clock().Now(), m.Clock())
-		r.After, r.More = m.Retained(req.Filter, req.After, now, func(msg *shoalpb.Message, at shard.Stored) bool {
+		r.After, r.More = m.Retained().Messages(req.Filter, req.After, now, func(msg *shoalpb.Message, at shard.Stored) bool {
 			if len(r.Messages) == most || bytes >= room {
 				full = true
 				return false

@@ -119,11 +119,11 @@ func (m *machine) Digest() [32]byte {
 		d.add(statefile.NumberKey(waiting.ID))
 		d.add(waiting.Row(enc))
 	}
-	m.retained.topics.All(func(name string, r *register) bool {
+	for r := range m.retained.Rows {
+		_, name, _ := r.Key()
 		d.add([]byte(name))
 		d.add(r.Row(enc))
-		return true
-	})
+	}
 	for _, x := range m.cache.sorted() {
 		d.add(x.Row(enc))
 	}

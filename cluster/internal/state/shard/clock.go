@@ -46,7 +46,7 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 	if len(m.processes.unswept) > 0 {
 		return 0, true
 	}
-	clockMs = min(m.retained.nextExpiry(), m.cache.nextExpiry(m.cfg.cache))
+	clockMs = min(m.retained.NextExpiry(), m.cache.nextExpiry(m.cfg.cache))
 	if m.deadlines.Len() > 0 {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}
@@ -59,6 +59,13 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 		}
 	}
 	return clockMs, clockMs != body.Never
+}
+
+// notifyDeadline tells the leader if NextDeadline may be sooner than it was.
+func (m *machine) notifyDeadline(hasMoved bool) {
+	if hasMoved && m.eff != nil {
+		m.eff.DeadlineMoved = true
+	}
 }
 
 // Epoch is the wall time at which a shard's clock was 0, in microseconds since 1970.

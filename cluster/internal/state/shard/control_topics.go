@@ -1,16 +1,10 @@
 package shard
 
 import (
-	"iter"
-	"maps"
-
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 )
 
-// This file lets the leader find the stored messages whose topics have a control character.
-
-// RetainedWithControl returns the topics of those that are retained.
-func (m *machine) RetainedWithControl() iter.Seq[string] { return maps.Keys(m.retained.withControl) }
+// This file lets the leader find the queued messages whose topics have a control character.
 
 // NextMessages calls f with the oldest message in the queue of each client. name is empty if the message is not in memory, and
 // body is its number.

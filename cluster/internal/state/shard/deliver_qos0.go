@@ -4,6 +4,7 @@ import (
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -54,7 +55,7 @@ func (m *machine) sendNumbered(v Volatile, s *session) {
 	x := s.ensureExtra()
 	x.values++
 	v.Values, v.IsValue, v.Ordered, v.After = x.values, true, true, s.newestEntry()
-	m.recent.add(s, &v, m.now.Clock)
+	m.keepRecent(s, &v)
 	m.passOn(v)
 }
 
@@ -66,7 +67,7 @@ func (m *machine) sendPlain(f *match, message *shoalpb.Message) {
 	}
 	v := m.volatileFor(f, message)
 	if v.FollowsValue {
-		m.recent.add(s, &v, m.now.Clock)
+		m.keepRecent(s, &v)
 	}
 	m.passOn(v)
 }
@@ -77,7 +78,7 @@ func (m *machine) volatileFor(f *match, message *shoalpb.Message) Volatile {
 	if !m.rules.LightQoS0 {
 		return v
 	}
-	v.FollowsValue = v.Values > 0 && m.recent.hasTopic(message.Topic)
+	v.FollowsValue = v.Values > 0 && m.recent.HasTopic(message.Topic)
 	if s.queue.MayHaveQoS0() { // a replay has queued values, which this message may replace
 		v.Ordered, v.After = true, s.newestEntry()
 	}
@@ -106,7 +107,7 @@ func (m *machine) mustTakeLog(s *session, message *shoalpb.Message) bool {
 func (m *machine) endQoS0(s *session) {
 	if s.extra != nil && s.extra.values > 0 {
 		s.extra.values = 0
-		m.recent.remove(s)
+		m.recent.Remove(s)
 	}
 	h := m.handle(s)
 	if !m.rules.LightQoS0 || !h.MayHaveQoS0() {
@@ -154,6 +155,54 @@ func (m *machine) ReachesNobody(b *shoalpb.Batch) bool {
 		mt.clear()
 	}
 	return true
+}
+
+// keepRecent keeps a delivery for ValuesAfter.
+func (m *machine) keepRecent(s *session, v *Volatile) {
+	m.recent.Add(s, retained.Delivery{
+		Message: v.Message, Identifiers: v.Identifiers, Values: v.Values, After: v.After, AtMs: m.now.Clock, IsValue: v.IsValue, Retain: v.Retain, Ordered: v.Ordered,
+	})
+}
+
+// connected returns the session of a connection, even while its process is fenced; nil if it has none.
+func (m *machine) connected(client string, conn uint64) *session {
+	if s := m.sessions.byClient[client]; s != nil && s.owner != nil && s.conn == conn {
+		return s
+	}
+	return nil
+}
+
+// Values returns how many retained messages a connection was sent with QoS 0: see Volatile.Values.
+func (m *machine) Values(client string, conn uint64) uint64 {
+	if s := m.connected(client, conn); s != nil {
+		return s.values()
+	}
+	return 0
+}
+
+// ValuesAfter visits the deliveries that a connection has missed if it has only got so many values, as they are at the
+// time now. They begin with a value. Values may be left out if a newer one of their topic follows. If others are gone,
+// ValuesAfter visits nothing, and returns false.
+func (m *machine) ValuesAfter(client string, conn, values, now uint64, yield func(Volatile) bool) (complete bool) {
+	s := m.connected(client, conn)
+	if s == nil || s.values() <= values {
+		return true
+	}
+	missed, complete := m.recent.After(s, values)
+	for _, x := range missed {
+		message := x.Message
+		if waited := now - min(now, x.AtMs); message.ExpiryMs != nil && waited >= 1000 { // [MQTT-3.3.2-6]
+			message = shoalpb.Clone(message)
+			message.ExpiryMs = new(*message.ExpiryMs - min(*message.ExpiryMs, waited))
+		}
+		if !yield(Volatile{
+			Client: s.client, Conn: conn, Node: s.owner.node, Boot: s.owner.boot, Identifiers: x.Identifiers, After: x.After, Retain: x.Retain,
+			Values: x.Values, AtMs: x.AtMs, IsValue: x.IsValue, Ordered: x.Ordered, Message: message,
+		}) {
+			break
+		}
+	}
+	return complete
 }
 
 // The rest of this file is for the formats 12 to 16, in which such messages may enter the queue.

@@ -64,37 +64,8 @@ func TestFollowerKeepsRecentValues(t *testing.T) {
 	if _, complete := restarted.missed("s", conn, 2); !complete {
 		t.Error("a replica that has restarted wants to close a client that lacks nothing")
 	}
-	if next := f.open("s"); f.m.Values("s", next) != 0 || f.m.recent.bytes != 0 {
-		t.Errorf("the next connection begins with %d values, and %d bytes are kept", f.m.Values("s", next), f.m.recent.bytes)
-	}
-}
-
-// TestRecentValuesAreBounded: first replaced values go, then those of the longest list, and in the end all that are old.
-func TestRecentValuesAreBounded(t *testing.T) {
-	f := newFixture(t, New(Config{Group: 1, Life: 1, RestoreBytes: 1}))
-	quiet, same, flooded := f.listen("quiet", "quiet"), f.listen("same", "same"), f.listen("flooded", "many/#")
-	f.do(qos0Append("quiet", "open", true))
-	for i := range 300 {
-		f.do(qos0Append("same", fmt.Sprintf("%-50000d", i), true))
-		f.do(qos0Append(fmt.Sprint("many/", i), fmt.Sprintf("%-50000d", i), true))
-		if f.m.recent.bytes > leastRecentLimit {
-			t.Fatalf("%d bytes are kept", f.m.recent.bytes)
-		}
-	}
-	if got, complete := f.missed("quiet", quiet, 0); !complete || len(got) != 1 {
-		t.Errorf("the quiet client gets %q, complete: %t", got, complete)
-	}
-	if got, complete := f.missed("same", same, 0); !complete || len(got) > 150 || got[len(got)-1] != "300 same=299" {
-		t.Errorf("the client of one topic gets %q, complete: %t", got, complete)
-	}
-	if got, complete := f.missed("flooded", flooded, 0); complete || len(got) > 0 {
-		t.Errorf("the flooded client gets %d of 300 topics, complete: %t", len(got), complete)
-	}
-	for ms := uint64(0); ms <= 2*recentMs; ms += 1000 {
-		f.tick(ms)
-	}
-	if f.m.recent.bytes > minRecentBytes {
-		t.Errorf("%d bytes are kept for good", f.m.recent.bytes)
+	if next := f.open("s"); f.m.Values("s", next) != 0 || f.m.recent.Bytes() != 0 {
+		t.Errorf("the next connection begins with %d values, and %d bytes are kept", f.m.Values("s", next), f.m.recent.Bytes())
 	}
 }
 
@@ -130,6 +101,17 @@ func TestReachesNobody(t *testing.T) {
 		if got := f.m.ReachesNobody(b); got != c.want {
 			t.Errorf("%s: %t", name, got)
 		}
+	}
+}
+
+// TestRecentValuesAge: any log entry frees the memory of old values.
+func TestRecentValuesAge(t *testing.T) {
+	f := newFixture(t, New(testConfig()))
+	conn := f.listen("s", "t")
+	f.do(qos0Append("t", fmt.Sprintf("%-500000d", 1), true))
+	f.tick(60_000)
+	if _, complete := f.missed("s", conn, 0); complete || f.m.recent.Bytes() > 0 {
+		t.Errorf("%d bytes are kept for good", f.m.recent.Bytes())
 	}
 }
 

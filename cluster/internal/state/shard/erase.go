@@ -13,9 +13,7 @@ func (m *machine) applyErase(c *shoalpb.Erase) {
 		return
 	}
 	for _, x := range c.Retained {
-		if r, has := m.retained.topics.Lookup(x.Topic); has && r.body.Seq == x.Body {
-			m.retained.remove(r)
-		}
+		m.retained.Erase(x.Topic, x.Body)
 	}
 	for _, x := range c.Queues {
 		if s := m.sessions.byClient[x.Client]; s != nil && s.durable {

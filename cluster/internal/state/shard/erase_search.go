@@ -31,14 +31,6 @@ func (m *machine) HasDispatched(mark uint64) bool {
 // AwaitOutboxes returns a function that reports whether the targets have answered all that the outboxes have now.
 func (m *machine) AwaitOutboxes() (isDone func() bool) { return m.outboxes.Await() }
 
-// RetainedBodies visits the retained messages of Registers, and the expired ones too.
-func (m *machine) RetainedBodies(filter, after string, visit func(topic string, e HeadEntry)) (place string, more bool) {
-	return m.retained.topics.MatchNamesAfter(filter, after, retainedScan, func(_ string, r *register) bool {
-		visit(r.topic, HeadEntry{Body: r.body.Seq, At: r.body.At, Message: r.body.Message, Size: r.body.Bytes()})
-		return true
-	})
-}
-
 // Holder is a session with messages, or a history.
 type Holder struct {
 	Client string

@@ -11,6 +11,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/test/heaptest"
 	"github.com/shoalmq/shoal/broker/test/skiptest"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -185,7 +186,7 @@ func TestHeapOfRetainedMessage(t *testing.T) {
 	}{
 		{"the tags of a gateway", "plant/tag/%d", 1, 256},
 		{"one status for each device", "devices/sensor-%d/status", count, 512},
-		{"the longest topics that count as one", "devices/sensor-%05d/" + strings.Repeat("x", longTopic-22), count, 800},
+		{"the longest topics that count as one", "devices/sensor-%05d/" + strings.Repeat("x", retained.LongTopic-22), count, 800},
 	} {
 		before := heaptest.Live()
 		f := newFixture(t, New(testConfig()))

@@ -19,7 +19,7 @@ func (m *machine) createSession(client string, payer uint64) *session {
 // removeSession removes the row of a session.
 func (m *machine) removeSession(s *session) {
 	m.file.Forget(s)
-	m.recent.remove(s)
+	m.recent.Remove(s)
 	m.queues.Remove(m.handle(s))
 	m.quotas.Leave(m.holderOf(s))
 	delete(m.hints.tenantQueues, s)

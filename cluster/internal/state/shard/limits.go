@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -192,14 +192,6 @@ const (
 	// A session counts as one more session for every longClient bytes of its Client Identifier.
 	longClient = 256
 
-	// A retained message counts as one more message for every longTopic bytes of its topic, because
-	// topics are always in memory on every replica.
-	longTopic = 256
-
-	// Retained messages that replace smaller ones may exceed Limits.RetainedBytes by this part of it. A user may have four
-	// times what is free. So with less, the clients of the largest user could not replace their values when the limit is
-	// reached. With a quarter, one user could take all of the limit.
-	retainedReserveDivisor = 5
 	// An automatic Limits.RetainedBytes is this many times what the shard had beyond it. One client may have three quarters
 	// of the limit, and so can still grow by half.
 	retainedHeadroom = 2
@@ -219,13 +211,6 @@ const (
 	// is compacted.
 	maxGaps = 64
 
-	// retainedScan limits how many topic levels one read of retained messages visits,
-	// even if none of them matches. Apply waits during the read, for about a millisecond.
-	retainedScan = 4096
-
-	// mayRetainScan is the same limit for MayRetain. It must be above topic.MaxLevels, or a long filter
-	// would always seem to match something.
-	mayRetainScan = 2 * topic.MaxLevels
 	// sessionScan limits the sessions, or with their subscriptions the sum of both, that are
 	// visited for one page of a list: about 1 ms.
 	sessionScan = 4096
@@ -281,14 +266,14 @@ func (m *machine) Limits() Limits { return m.limits }
 func (m *machine) applyLimits(c *shoalpb.ShardLimits) {
 	if c.AutoRetainedBytes > 0 { // the headroom never rises here, or each proposal would let the messages grow
 		c = proto.CloneOf(c)
-		c.RetainedBytes = max(c.AutoRetainedBytes, min(m.limits.RetainedBytes, retainedHeadroom*m.retained.bytes))
+		c.RetainedBytes = max(c.AutoRetainedBytes, min(m.limits.RetainedBytes, retainedHeadroom*m.retained.Bytes()))
 	}
 	m.putLimits(c)
 }
 
 // keepRetainedHeadroom must follow retained messages that no limit has checked.
 func (m *machine) keepRetainedHeadroom() {
-	if needed := retainedHeadroom * m.retained.bytes; m.limits.AutoRetainedBytes > 0 && needed > m.limits.RetainedBytes {
+	if needed := retainedHeadroom * m.retained.Bytes(); m.limits.AutoRetainedBytes > 0 && needed > m.limits.RetainedBytes {
 		c := proto.CloneOf(m.proposedLimits)
 		c.RetainedBytes = needed
 		m.putLimits(c)
@@ -309,6 +294,7 @@ func (m *machine) putLimits(c *shoalpb.ShardLimits) {
 
 func (m *machine) setLimits(l Limits) {
 	m.limits = l
+	m.retained.SetLimits(retained.Limits{Messages: l.RetainedMessages, Bytes: l.RetainedBytes})
 	m.queues.SetShardLimits(backlog.ShardLimits{
 		QueueMessages: l.QueueMessages, QueueBytes: l.QueueBytes, Subscriptions: l.Subscriptions, Queued: l.Queued,
 		HeadMessages: l.HeadMessages, HeadBytes: l.HeadBytes, BlockBytes: l.BlockBytes, PartBytes: l.PartBytes,

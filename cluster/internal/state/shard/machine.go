@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/presence"
@@ -111,7 +112,7 @@ type machine struct {
 	file     *statefile.File
 	sessions sessionTable
 	filters  filterTable
-	retained retainedStore
+	retained *retained.Store
 	cache    replayCache
 	queues   *backlog.Store
 	pool     *queue.Pool // the segments of all queues
@@ -147,7 +148,7 @@ type machine struct {
 
 	hints  hints
 	index  queueIndex
-	recent recentValues
+	recent retained.Recent[*session]
 	// recentLosses are by cause.
 	recentLosses map[string]*recentLosses
 	// resumedAt is the time of the first entry after the last outage: see outageMs.
@@ -225,7 +226,6 @@ func New(c Config) *Machine {
 		file:     file,
 		sessions: newSessionTable(),
 		filters:  filterTable{shares: map[string]*share{}},
-		retained: newRetainedStore(file, bodies, quotas, c.SlotOf),
 		cache:    newReplayCache(file, bodies),
 		pool:     queue.NewPool(file, bodies, c.segmentEntries, c.inlineEntries),
 		bodies:   bodies,
@@ -250,6 +250,7 @@ func New(c Config) *Machine {
 		matcher: newMatcher(),
 	}}
 	m.queues = backlog.NewStore(backlog.Config{Now: &m.now, Rules: &m.rules, File: file, Pool: m.pool, Bodies: bodies, Quotas: quotas, Spools: m.spools})
+	m.retained = retained.NewStore(retained.Config{Rules: &m.rules, File: file, Bodies: bodies, Quotas: quotas, SlotOf: c.SlotOf})
 	m.setFormat(logformat.FirstFormat)
 	m.setLimits(c.limits)
 	return m
@@ -280,7 +281,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		m.sweepLeft = m.cfg.sweepPage
 		m.sweep()
 		m.expireSessions()
-		m.expireRetained()
+		m.counters.RetainedExpired += uint64(m.retained.Expire(m.now.Clock, deadlinePage))
 		m.endStalledSnapshots()
 	}
 	m.releaseSnapshots()
@@ -295,7 +296,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	m.trimHistories()
 	m.settleTails()
 	m.releaseSnapshots()
-	m.trimRecent()
+	m.recent.Trim(m.now.Clock, m.resumedAt, m.cfg.RestoreBytes, (*session).isKept)
 	m.recordLosses()
 	m.updateHints()
 	m.sendChangedShares()

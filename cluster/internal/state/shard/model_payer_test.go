@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -153,7 +154,7 @@ func (m *model) newBytes(s *modelSession, more []*shoalpb.Subscription) (n int) 
 }
 
 func (m *model) publisherOf(msg *shoalpb.Message) quota.Key {
-	return (&machine{rules: format.RulesOf(m.format)}).retainedPayer(msg)
+	return retained.PayerOf(msg, new(format.RulesOf(m.format)))
 }
 
 // mayRetain tells whether a publisher has room of its own: its user of what is free,
@@ -218,10 +219,9 @@ func checkPayers(t *rapid.T, m *Machine) {
 		}
 		return true
 	})
-	m.retained.topics.All(func(_ string, r *register) bool {
-		want.Use(r.payer.Key).Charge(1, int(r.body.Size), int(longTopicCharge(r.topic)))
-		return true
-	})
+	for _, r := range retainedEntries(m) {
+		want.Use(r.Payer).Charge(1, int(r.Body.Size), len(r.Topic)/retained.LongTopic)
+	}
 	if err := m.quotas.Check(want); err != nil {
 		t.Fatal(err)
 	}

@@ -2,8 +2,11 @@ package shard
 
 import (
 	"fmt"
+	"slices"
 
+	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -90,13 +93,20 @@ func retainedText(topic string, m *shoalpb.Message, until uint64) string {
 
 // retainedLines is the same of a Machine.
 func retainedLines(t failer, m *Machine, rows memRows) (lines []string) {
-	m.retained.topics.All(func(name string, r *register) bool {
-		message := r.body.Message
+	for _, r := range retainedEntries(m) {
+		message := r.Body.Message
 		if message == nil {
-			message, _ = rows.message(t, r.body.Seq)
+			message, _ = rows.message(t, r.Body.Seq)
 		}
-		lines = append(lines, retainedText(name, message, r.body.Until))
-		return true
-	})
+		lines = append(lines, retainedText(r.Topic, message, r.Body.Until))
+	}
 	return lines
+}
+
+func retainedEntries(m *Machine) (list []retained.Entry) {
+	for _, slot := range m.retained.Slots() {
+		list = slices.AppendSeq(list, m.retained.InSlot(slot, ""))
+	}
+	slices.SortFunc(list, func(a, b retained.Entry) int { return topic.CompareNames(a.Topic, b.Topic) })
+	return list
 }

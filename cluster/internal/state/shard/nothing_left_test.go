@@ -202,10 +202,9 @@ func (p *place) end() {
 			p.propose(&shoalpb.Proposal{Announce: &shoalpb.Announce{First: first, Runs: []*shoalpb.AnnounceRun{{Count: uint32(len(list))}}}})
 		}
 		var topics []string
-		p.m.retained.topics.All(func(name string, _ *register) bool {
-			topics = append(topics, name)
-			return true
-		})
+		for _, r := range retainedEntries(p.m) {
+			topics = append(topics, r.Topic)
+		}
 		for _, name := range topics {
 			p.command(&shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: name}}})
 		}
@@ -224,8 +223,8 @@ func (p *place) end() {
 		left := []int{
 			st.Sessions, st.Durable, st.Attached, st.Subscriptions, st.Shared, st.Filters, int(st.HeldBytes), st.Queued, st.Bodies, st.BodyBytes, st.MemoryBytes,
 			st.Retained, st.Replays, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
-			int(m.retained.longTopics), m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.hints.shareBacklogs), len(m.hints.replayReady), m.deadlines.Len(), m.retained.expiring.Len(), m.pool.Used(),
-			len(m.retained.bySlot), len(m.filters.shares), m.retained.topics.Bytes(), m.filters.plain.Bytes(),
+			m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.hints.shareBacklogs), len(m.hints.replayReady), m.deadlines.Len(), m.pool.Used(),
+			len(m.retained.Slots()), len(m.filters.shares), m.retained.Memory(), m.filters.plain.Bytes(),
 		}
 		if slices.ContainsFunc(left, func(n int) bool { return n != 0 }) {
 			p.t.Fatalf("something is left: %v %s\n%q", left, fmt.Sprintf("%+v", st), stateLines(p.t, m, nil))

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -60,7 +61,7 @@ func TestLongRetainedTopics(t *testing.T) {
 	}
 	long := strings.Repeat("x", 60_000)
 	kept := untilFull(t, 1000, func(i int) *shoalpb.Answer { return retain(1, fmt.Sprint(i, long)) })
-	if bytes := f.m.retained.topics.Bytes(); bytes > longTopic*10_000 {
+	if bytes := f.m.retained.Memory(); bytes > retained.LongTopic*10_000 {
 		t.Errorf("%d topics take %d bytes", kept, bytes)
 	}
 	if a := retain(1, "0"+long); a != nil {
@@ -74,7 +75,7 @@ func TestLongRetainedTopics(t *testing.T) {
 	for i := range kept {
 		f.do(&shoalpb.Command{Retain: &shoalpb.Retain{Message: &shoalpb.Message{Topic: fmt.Sprint(i, long), Retain: true}}})
 	}
-	if f.m.retained.longTopics != 0 {
-		t.Errorf("nothing is left, and counts for %d", f.m.retained.longTopics)
+	if again := untilFull(t, 1000, func(i int) *shoalpb.Answer { return retain(1, fmt.Sprint(i, long)) }); again < kept*9/10 {
+		t.Errorf("only %d of %d topics fit again", again, kept)
 	}
 }

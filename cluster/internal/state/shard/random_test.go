@@ -239,11 +239,10 @@ func checkCounts(t *rapid.T, m *Machine) {
 		bodies[x.body]++
 	}
 	kept := uint64(0)
-	m.retained.topics.All(func(_ string, r *register) bool {
-		bodies[r.body]++
-		kept += uint64(r.body.Size)
-		return true
-	})
+	for _, r := range retainedEntries(m) {
+		bodies[r.Body]++
+		kept += uint64(r.Body.Size)
+	}
 	checkPayers(t, m)
 	if !maps.Equal(m.longFilterBytes, long) {
 		t.Fatalf("long filters take %v, counted %v", long, m.longFilterBytes)

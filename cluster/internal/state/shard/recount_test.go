@@ -55,14 +55,8 @@ func recount(t *rapid.T, m *Machine) {
 			t.Fatalf("share %s: attached %d %d left %d told %v", sh.name, attached, len(sh.attached), sh.detached, sh.sent)
 		}
 	}
-	slots := 0
-	for _, r := range m.retained.bySlot {
-		for ; r != nil; r = r.next {
-			slots++
-		}
-	}
-	if slots != m.retained.topics.Len() {
-		t.Fatalf("slots %d topics %d", slots, m.retained.topics.Len())
+	if n := len(retainedEntries(m)); n != m.retained.Len() {
+		t.Fatalf("slots %d topics %d", n, m.retained.Len())
 	}
 	for k, p := range m.processes.byKey {
 		live := 0

@@ -115,7 +115,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 		{statefile.BucketQueues, r.queues.Segment},
 		{statefile.BucketSessions, r.sessionRow},
 		{statefile.BucketDue, func(k, v []byte) error { return m.due.RestoreRow(k, v, r.bodies) }},
-		{statefile.BucketRetained, func(k, v []byte) error { return m.restoreRegister(k, v, r.bodies) }},
+		{statefile.BucketRetained, func(k, v []byte) error { return m.retained.RestoreRow(k, v, r.bodies) }},
 		{statefile.BucketCached, func(_, v []byte) error { return m.cache.restoreRow(v, r.bodies) }},
 	} {
 		if err := scan(step.bucket, step.row); err != nil {

@@ -39,7 +39,7 @@ func BenchmarkIdleRegister(b *testing.B) {
 		b.Run(filter, func(b *testing.B) {
 			for b.Loop() {
 				n := 0
-				m.Retained(filter, "site/5/device-0100005/state", 0, func(*shoalpb.Message, Stored) bool {
+				m.Retained().Messages(filter, "site/5/device-0100005/state", 0, func(*shoalpb.Message, Stored) bool {
 					n++
 					return n < 256
 				})

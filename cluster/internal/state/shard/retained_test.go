@@ -26,7 +26,7 @@ func retainCommand(name, payload string, expiry uint64) *shoalpb.Command {
 func retainedIn(t failer, m *Machine, rows memRows) map[string]string {
 	t.Helper()
 	out := map[string]string{}
-	m.Retained("#", "", m.Clock(), func(msg *shoalpb.Message, at Stored) bool {
+	m.Retained().Messages("#", "", m.Clock(), func(msg *shoalpb.Message, at Stored) bool {
 		if msg == nil {
 			msg, _ = rows.message(t, at.Body)
 		}
@@ -209,7 +209,7 @@ func TestReplay(t *testing.T) {
 					break
 				}
 				p := &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After}
-				at(r.Group).m.Retained(r.Filter, r.After, 0, func(m *shoalpb.Message, _ Stored) bool {
+				at(r.Group).m.Retained().Messages(r.Filter, r.After, 0, func(m *shoalpb.Message, _ Stored) bool {
 					p.Messages = append(p.Messages, m)
 					return len(p.Messages) < 5
 				})

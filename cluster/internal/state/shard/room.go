@@ -53,7 +53,7 @@ type RoomUsage struct {
 // RoomUsage returns what the queues take.
 func (m *machine) RoomUsage() RoomUsage {
 	bodies := uint64(m.bodies.Bytes() - m.bodies.Count()*(body.Overhead-backlog.BodyRowBytes))
-	retained := m.retained.bytes + uint64(m.retained.topics.Len())*backlog.BodyRowBytes
+	retained := m.retained.Bytes() + uint64(m.retained.Len())*backlog.BodyRowBytes
 	_, light := m.queues.Light()
 	epoch := fnv.New64a()
 	if fmt.Fprint(epoch, m.loadedBackup, m.transfersDone); m.queues.IsFrozen() {

@@ -430,7 +430,7 @@ func messageText(c *shoalpb.Command) string {
 func (s *script) retained(a *args) []string {
 	list := []string{}
 	left := a.number("max", 1000)
-	s.m.Retained(a.plain[0], a.named["after"], s.now(a), func(m *shoalpb.Message, at Stored) bool {
+	s.m.Retained().Messages(a.plain[0], a.named["after"], s.now(a), func(m *shoalpb.Message, at Stored) bool {
 		if m == nil {
 			stored, then := s.rows.message(s.t, at.Body)
 			m = Remaining(stored, then, s.now(a))

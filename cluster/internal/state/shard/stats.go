@@ -80,8 +80,8 @@ func (m *machine) Stats() Stats {
 		Bodies:        m.bodies.Count(),
 		BodyBytes:     m.bodies.Bytes(),
 		MemoryBytes:   memory,
-		Retained:      m.retained.topics.Len(),
-		RetainedBytes: m.retained.bytes,
+		Retained:      m.retained.Len(),
+		RetainedBytes: m.retained.Bytes(),
 		Replays:       m.replaying,
 		OutboxEntries: entries,
 		OutboxBytes:   bytes,
@@ -135,7 +135,6 @@ const (
 	entryMemory        = 26
 	bodyMemory         = 56
 	cachedMemory       = 90
-	registerMemory     = 56
 	outboxMemory       = 160
 	statusMemory       = 180
 	dirtyMemory        = 100
@@ -154,8 +153,8 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	add("session_wills", m.storedWillBytes)
 	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.cache.byUse.Len()*cachedMemory+m.spools.Memory()+
 		(m.pool.Used()-m.pool.Packed())*queueMemory+m.pool.Packed()*packedMemory+
-		(int(total.Queued)-counted+light)*entryMemory+int(total.Heavy)*queue.HeavyBytes+m.recent.bytes)
-	add("retained_topics", m.retained.topics.Len()*registerMemory+m.retained.topics.Bytes())
+		(int(total.Queued)-counted+light)*entryMemory+int(total.Heavy)*queue.HeavyBytes+m.recent.Bytes())
+	add("retained_topics", m.retained.Memory())
 	add("outboxes", entries*outboxMemory+m.presence.Len()*statusMemory)
 	add("checkpoints", m.file.Dirty()*dirtyMemory)
 }

@@ -84,11 +84,6 @@ func (m *machine) tenantQuotaOf(client string) *shoalpb.TenantQuota {
 	return m.tenantQuotas[topic.PayerOf(client, 0)]
 }
 
-func (m *machine) isTenantRetainedFull(payer uint64) bool {
-	q := m.tenantQuotas[payer]
-	return q != nil && q.Retained != nil && m.quotas.Of(quota.Key{User: payer}).Retained >= *q.Retained
-}
-
 func (m *machine) applyTenantQuota(q *shoalpb.TenantQuota) {
 	m.file.Changed()
 	wasFull := m.tenantQuotas[topic.TenantPayer(q.Tenant)].GetIsBacklogFull()

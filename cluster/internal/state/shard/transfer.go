@@ -49,7 +49,9 @@ func (m *machine) Owns(client string) bool { return m.slots == nil || m.inSlots(
 func (m *machine) removeOtherSlots(retained bool) {
 	if retained {
 		m.presence.RemoveIf(func(client string) bool { return !m.Owns(client) })
-		m.retained.removeOtherSlots(m.slots)
+		for _, slot := range slices.DeleteFunc(m.retained.Slots(), m.OwnsSlot) {
+			m.retained.RemoveSlot(slot)
+		}
 	}
 	var others []*session
 	for _, s := range m.sessions.byClient {
@@ -140,7 +142,7 @@ func (m *machine) ArrivingSlots() []int {
 		return nil
 	}
 	has := map[int]bool{}
-	for slot := range m.retained.bySlot {
+	for _, slot := range m.retained.Slots() {
 		has[slot] = true
 	}
 	for client := range m.sessions.byClient {

@@ -57,7 +57,7 @@ func (m *machine) applyArrival(c *shoalpb.Arrival) {
 
 // isClockUnused reports whether nothing depends on the shard's time yet, as in a new shard.
 func (m *machine) isClockUnused() bool {
-	return len(m.sessions.byClient)+m.retained.topics.Len() == 0 && (!m.rules.ArrivalSparesBodies || m.bodies.Count() == 0)
+	return len(m.sessions.byClient)+m.retained.Len() == 0 && (!m.rules.ArrivalSparesBodies || m.bodies.Count() == 0)
 }
 
 // arrival is the state of applyArrival for one page.

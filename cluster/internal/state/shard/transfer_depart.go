@@ -93,34 +93,29 @@ func (d *departure) addSessions(from Departure) (next Departure, err error) {
 // addRetained adds the changes of clients' statuses, and retained messages.
 func (d *departure) addRetained(from Departure) (next Departure, err error) {
 	m, first := d.m, 0
-	var last *register
 	if from.Topic == "" {
 		for _, s := range d.m.presence.Oldest(d.m.presence.Len()) {
 			if d.m.inSlots(d.slots, s.Client) {
 				d.page.Statuses = append(d.page.Statuses, s)
 			}
 		}
-	} else if last, _ = m.retained.topics.Lookup(from.Topic); last == nil {
+	} else if slot, has := m.retained.SlotOf(from.Topic); !has {
 		return from, fmt.Errorf("the retained message of topic %q was removed during the transfer", from.Topic)
 	} else {
-		first = m.retained.slotOf(from.Topic)
+		first = slot
 	}
 	next = from
 	for slot := first; slot < 8*len(d.slots); slot++ {
 		if !hasSlot(d.slots, slot) {
 			continue
 		}
-		r := m.retained.bySlot[slot]
-		if last != nil {
-			r, last = last.next, nil
-		}
-		for ; r != nil; r = r.next {
+		for r := range m.retained.InSlot(slot, from.Topic) {
 			if d.room <= 0 {
 				return next, nil
 			}
-			d.addMessage(r.body)
-			d.page.Retained = append(d.page.Retained, &shoalpb.ArrivalRetained{Message: r.body.Seq, Payer: r.payer.User, Client: r.payer.Client})
-			next.Topic = r.topic
+			d.addMessage(r.Body)
+			d.page.Retained = append(d.page.Retained, &shoalpb.ArrivalRetained{Message: r.Body.Seq, Payer: r.Payer.User, Client: r.Payer.Client})
+			next.Topic = r.Topic
 		}
 	}
 	next.Done = true

@@ -82,12 +82,11 @@ func (x *traveller) contents(clients []string) (lines []string) {
 			lines = append(lines, fmt.Sprint("row of ", client, " ", row))
 		}
 	}
-	x.m.retained.topics.All(func(name string, r *register) bool {
-		if slices.Contains(clients, topic.KeyOf(name)) {
-			lines = append(lines, fmt.Sprint("payer of ", name, r.payer.Key))
+	for _, r := range retainedEntries(x.m) {
+		if slices.Contains(clients, topic.KeyOf(r.Topic)) {
+			lines = append(lines, fmt.Sprint("payer of ", r.Topic, r.Payer))
 		}
-		return true
-	})
+	}
 	_, statuses := x.m.Statuses(1000)
 	for _, client := range clients {
 		for _, s := range statuses {
