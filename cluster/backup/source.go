@@ -140,9 +140,9 @@ func (s *Source) copy(ctx context.Context, g *raftgroup.Replica, req *shoalpb.Co
 	first := &shoalpb.BackupShard{Shard: req.Group, Node: s.Node}
 	leader.Replica{Replica: g}.Read(func(m *leader.Machine) {
 		first.Backlog = uint64(m.Stats().TailMessages)
-		for _, h := range m.Histories("") {
+		for _, h := range m.Histories().Describe("") {
 			var most uint64
-			for _, u := range m.Unread(wantedOf(req, h.State.Definition.Name), m.Clock()) {
+			for _, u := range m.Histories().Unread(wantedOf(req, h.State.Definition.Name), m.Clock()) {
 				most = max(most, u.Messages)
 			}
 			first.Histories, first.Backlog = first.Histories+1, first.Backlog+most

@@ -20,7 +20,7 @@ func Space(g Replica) *shoalpb.ShardSpace {
 	s := &shoalpb.ShardSpace{Group: g.ID()}
 	var histories shard.HistoryUsage
 	g.Read(func(m *Machine) {
-		s.Used, s.Heads, histories = m.DiskUsage().Used, m.RoomUsage().Heads, m.HistoryUsage()
+		s.Used, s.Heads, histories = m.DiskUsage().Used, m.RoomUsage().Heads, m.Histories().Usage()
 	})
 	if len(histories.Spools) > 0 {
 		s.Histories = &shoalpb.HistorySpace{Used: histories.Used}

@@ -64,7 +64,9 @@ func (l *Lead) describeHistories(r *shoalpb.HistoryRequest) *shoalpb.HistoryRepl
 	reply := &shoalpb.HistoryReply{}
 	switch {
 	case len(r.UnreadOf) > 0:
-		l.shard.replica.Read(func(m *Machine) { reply.Unread = m.Unread(r.UnreadOf, max(l.shard.replica.Clock().Now(), m.Clock())) })
+		l.shard.replica.Read(func(m *Machine) {
+			reply.Unread = m.Histories().Unread(r.UnreadOf, max(l.shard.replica.Clock().Now(), m.Clock()))
+		})
 	case r.Pins:
 		l.shard.replica.Read(func(m *Machine) {
 			if reply.Pins = m.ReaderPins(max(l.shard.replica.Clock().Now(), m.Clock())); m.Loading().Backup != "" {
@@ -102,9 +104,9 @@ func (l *Leads) LedHistories() (list []*shoalpb.HistoryInfo) {
 func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
 	g, now := l.shard.replica, uint64(l.shard.replica.Clock().Wall().UnixMicro())
 	g.Read(func(m *Machine) {
-		list = m.Histories(name)
+		list = m.Histories().Describe(name)
 		for _, i := range list {
-			i.Outlook = m.HistoryOutlook(i.State.Definition.Name, now)
+			i.Outlook = m.Histories().Outlook(i.State.Definition.Name, now)
 		}
 	})
 	for _, i := range list {
@@ -115,7 +117,7 @@ func (l *Lead) histories(name string) (list []*shoalpb.HistoryInfo) {
 			if p.Lost && p.Spool == i.State.Spool && p.From >= i.First {
 				var step shard.HistoryStep
 				g.Read(func(m *Machine) {
-					step, _ = m.SeekHistory(&shoalpb.HistoryCursor{Name: i.State.Definition.Name, Id: i.State.Id, Offset: p.From})
+					step, _ = m.Histories().Next(&shoalpb.HistoryCursor{Name: i.State.Definition.Name, Id: i.State.Id, Offset: p.From})
 				})
 				if step.Part.From <= p.From && p.From < step.Part.To { // retention may just have removed it
 					i.Missing += step.Part.Len()

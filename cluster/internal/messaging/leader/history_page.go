@@ -82,9 +82,9 @@ func (p *historyPage) seek() (step shard.HistoryStep, ok bool) {
 	p.shard.replica.Read(func(m *Machine) {
 		p.now = max(p.shard.replica.Clock().Now(), m.Clock())
 		if p.req.Subscribed {
-			step, ok = m.SeekReader(p.reply.Next)
+			step, ok = m.Histories().NextOfReader(p.reply.Next)
 		} else {
-			step, ok = m.SeekHistory(p.reply.Next)
+			step, ok = m.Histories().Next(p.reply.Next)
 		}
 	})
 	return step, ok

@@ -19,7 +19,7 @@ func (l *Lead) runPins(ctx context.Context) {
 			return
 		}
 		var isDue bool
-		l.shard.replica.Read(func(m *Machine) { isDue = len(m.HistoryUsage().Spools) > 0 && m.Loading().Backup == "" })
+		l.shard.replica.Read(func(m *Machine) { isDue = len(m.Histories().Usage().Spools) > 0 && m.Loading().Backup == "" })
 		if isDue {
 			l.updatePins(ctx)
 			task.Pause(ctx, task.Grid)
@@ -40,7 +40,7 @@ func (l *Lead) updatePins(ctx context.Context) {
 	isComplete := err == nil && len(byShard) == l.shard.view.Shards()
 	var next *shoalpb.HistoryPins
 	l.shard.replica.Read(func(m *Machine) {
-		next = m.NextPins(slices.Concat(byShard...), isComplete, max(l.shard.replica.Clock().Now(), m.Clock()))
+		next = m.Histories().NextPins(slices.Concat(byShard...), isComplete, max(l.shard.replica.Clock().Now(), m.Clock()))
 	})
 	if next != nil && l.shard.commit(ctx, &shoalpb.Proposal{HistoryPins: next}) == nil { // the next round tries again
 		l.diskBudgetLow.Set()

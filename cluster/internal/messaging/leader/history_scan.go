@@ -50,7 +50,7 @@ func (l *Leads) ScanHistory(ctx context.Context, name string, id, from, to uint6
 func lastStep(m *Machine, name string, id, from, to uint64) (last shard.HistoryStep) {
 	// A restore leaves a gap in the offsets. Only then does this take more than one look.
 	for low, high, at := from, to, to-1; low < high; at = low + (high-low)/2 {
-		step, ok := m.SeekHistory(&shoalpb.HistoryCursor{Name: name, Id: id, Offset: at, End: &to})
+		step, ok := m.Histories().Next(&shoalpb.HistoryCursor{Name: name, Id: id, Offset: at, End: &to})
 		if ok && step.Cursor.Id == id && step.Part.From < step.Part.To {
 			last, low = step, at+1
 		} else {

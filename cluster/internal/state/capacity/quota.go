@@ -1,6 +1,10 @@
 package capacity
 
-import shoalpb "github.com/shoalmq/shoal/proto"
+import (
+	"hash/fnv"
+
+	shoalpb "github.com/shoalmq/shoal/proto"
+)
 
 // What is lent to a queue that never evicts cannot be taken back. So such queues stop while others still find space: an owner may
 // have ownerFactor times what is free, as of every other limit. One queue may have queueFactor times what its owner may still
@@ -41,4 +45,11 @@ func QuotaOf(quotas *shoalpb.Room, client string, owner uint64, byOwner bool) ui
 		}
 	}
 	return bytes
+}
+
+// OwnerOf returns the owner for a connector or a history, which has a share of its own. name is that of its session.
+func OwnerOf(name string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(name))
+	return h.Sum64()
 }

@@ -47,11 +47,9 @@ func (m *machine) loadFile(f *shoalpb.LoadFile) {
 		Until: x.UntilMs, FileClock: max(f.ClockMs, 1), Sum: x.Sum,
 	}
 	switch h := s.history(); {
-	case h != nil && h.state.ResumeAt != 0:
-		h.spool.SkipTo(f.Offset)
-		h.spool.AddFile(p, f.Contents)
-		m.notifyDiskUse()
-	case h == nil && m.takesLoadedTail(s):
+	case h != nil:
+		m.histories.LoadFile(h, f, p)
+	case m.takesLoadedTail(s):
 		m.queues.LoadFile(m.handle(s), p, x.Marks, f.Contents)
 	}
 }

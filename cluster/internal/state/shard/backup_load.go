@@ -231,7 +231,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 func (m *machine) loadTail(c *shoalpb.LoadTail) {
 	s, have := m.sessions.byClient[c.Client], m.TailEnd(c.Client)
 	if h := s.history(); h != nil {
-		m.loadHistoryRecords(h, c)
+		m.histories.LoadRecords(h, c)
 		return
 	}
 	if !m.takesLoadedTail(s) || c.First > have {
@@ -256,7 +256,7 @@ func (m *machine) takesLoadedTail(s *session) bool {
 // backup is loaded.
 func (m *machine) TailEnd(client string) uint64 {
 	if h := m.sessions.byClient[client].history(); h != nil {
-		return uint64(h.spool.Len())
+		return uint64(h.Len())
 	}
 	if s := m.sessions.byClient[client]; s != nil {
 		return s.queue.TailEnd()

@@ -104,7 +104,7 @@ func (m *machine) setPayer(s *session, user uint64) {
 func (m *machine) moveCharges(s *session, to quota.Key) {
 	previous, p := m.holderOf(s), m.quotas.Use(to)
 	m.queues.SetPayer(m.handle(s), p)
-	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers()...) + willBytes(s.will())
+	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers().All()...) + willBytes(s.will())
 	shared, exchanges, noted := 0, 0, 0
 	if s.extra != nil {
 		exchanges = len(s.extra.exchanges)

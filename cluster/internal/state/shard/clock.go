@@ -51,9 +51,7 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}
 	if m.sessions.loading == nil {
-		for _, h := range m.histories.list {
-			clockMs = min(clockMs, h.nextExpiry())
-		}
+		clockMs = min(clockMs, m.histories.NextExpiry())
 		if len(m.snapshots.waiting) > 0 {
 			clockMs = min(clockMs, m.snapshots.checkMs)
 		}

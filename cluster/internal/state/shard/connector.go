@@ -266,7 +266,10 @@ func (m *machine) forgetIncarnations() {
 // hasOnlyIdleConnectors reports whether the shard is empty enough for a backup. Nodes create the sessions of their
 // connectors as soon as a new cluster is ready, so these do not count while they have no messages. The same holds for histories.
 func (m *machine) hasOnlyIdleConnectors() bool {
-	idle := m.emptyHistories()
+	idle := 0
+	for h := range m.histories.All {
+		idle += boolToInt(h.Len() == 0)
+	}
 	m.eachReserved(func(s *session) {
 		idle += boolToInt(m.rules.Connectors && s.queue.Len() == 0 && m.isFromBeforeLoad(s))
 	})

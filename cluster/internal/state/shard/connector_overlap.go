@@ -38,7 +38,7 @@ func hashOfCopy(m *shoalpb.Message) uint64 {
 
 // overlapping returns the former reader of s that has no end yet, or nil.
 func (s *session) overlapping() *shoalpb.Subscription {
-	if list := s.readers(); s.holdsTail() && list[len(list)-1].History.End == nil {
+	if list := s.readers().All(); s.holdsTail() && list[len(list)-1].History.End == nil {
 		return list[len(list)-1]
 	}
 	return nil
@@ -60,11 +60,11 @@ func (m *machine) endOverlap(s *session, mark *shoalpb.HistoryMark) {
 	if s.overlapping() == nil {
 		return
 	}
-	r := proto.CloneOf(s.overlapping())
-	if r.History.End = new(uint64(math.MaxUint64)); mark.GetId() != 0 && mark.Id == r.History.Id {
-		r.History.End = new(mark.End)
+	c := proto.CloneOf(s.overlapping().History)
+	if c.End = new(uint64(math.MaxUint64)); mark.GetId() != 0 && mark.Id == c.Id {
+		c.End = new(mark.End)
 	}
-	s.extra.readers[len(s.extra.readers)-1] = r
+	s.extra.readers.Move(s.overlapping().Filter, c)
 	if o := s.connector().Overlap; o != nil {
 		o.Copies = unambiguous(o.Copies)
 	}

@@ -23,7 +23,7 @@ func isFormerReader(r *shoalpb.Subscription) bool { return names.IsFormer(r.Filt
 
 // presentReader returns the reader of a connector's definition, nil if that has no history.
 func (s *session) presentReader() *shoalpb.Subscription {
-	for _, r := range s.readers() {
+	for _, r := range s.readers().All() {
 		if !isFormerReader(r) { // that of a rewind follows it
 			return r
 		}
@@ -38,13 +38,13 @@ func (s *session) isRewind(r *shoalpb.Subscription) bool {
 
 // holdsTail reports whether s is a connector that has only former readers.
 func (s *session) holdsTail() bool {
-	list := s.readers()
+	list := s.readers().All()
 	return len(list) > 0 && s.connector() != nil && isFormerReader(list[len(list)-1])
 }
 
 // hasTurn reports whether the reader at an index may queue messages. A former one has to know its end.
 func (s *session) hasTurn(i int) bool {
-	first := s.readers()[0]
+	first := s.readers().All()[0]
 	return s.connector() == nil || !isFormerReader(first) || i == 0 && first.History.End != nil
 }
 
@@ -86,8 +86,8 @@ func (m *machine) keepUnread(s *session, c *shoalpb.ConnectorCommand, want *shoa
 	if stays && (mark.Id == 0 || slices.Equal(want.Filters, was.Filters) && slices.Equal(want.Excluded, was.Excluded)) {
 		return want
 	}
-	if i, _ := s.findReader(present.Filter); !stays && i+1 < len(s.readers()) {
-		rewind := s.readers()[i+1]
+	if i := slices.Index(s.readers().All(), present); !stays && i+1 < s.readers().Len() {
+		rewind := s.readers().All()[i+1]
 		m.removeReader(s, rewind.Filter)
 		m.addFormerReader(s, rewind.History)
 	}
@@ -121,12 +121,12 @@ func (m *machine) keepUnread(s *session, c *shoalpb.ConnectorCommand, want *shoa
 // addFormerReader adds a reader behind the other former ones.
 func (m *machine) addFormerReader(s *session, c *shoalpb.HistoryCursor) {
 	last := 0
-	for _, r := range s.readers() {
+	for _, r := range s.readers().All() {
 		if number, ok := strings.CutPrefix(r.Filter, names.FormerPrefix); ok {
 			last, _ = strconv.Atoi(number)
 		}
 	}
-	m.addReader(s, &shoalpb.Subscription{Filter: fmt.Sprintf("%s%09d", names.FormerPrefix, last+1), Qos: 1, History: c})
+	m.setReader(s, &shoalpb.Subscription{Filter: fmt.Sprintf("%s%09d", names.FormerPrefix, last+1), Qos: 1, History: c})
 }
 
 // rewindConnector gives a connector a second reader, for a range of what its present one has passed.

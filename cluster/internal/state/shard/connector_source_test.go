@@ -40,7 +40,7 @@ func (f *sourceFixture) session() *session { return f.m.sessions.byClient[testCo
 func (f *sourceFixture) change(c *shoalpb.ConnectorCommand, reader *shoalpb.Subscription) {
 	if reader != nil {
 		c.Former = &shoalpb.HistoryMark{}
-		for _, i := range f.m.Histories(reader.History.Name) {
+		for _, i := range f.m.Histories().Describe(reader.History.Name) {
 			c.Former = &shoalpb.HistoryMark{Id: i.State.Id, First: i.First, End: i.End, NowUs: f.wallUs}
 		}
 	}
@@ -147,7 +147,7 @@ func TestEditsApplyToNewMessages(t *testing.T) {
 		if receive(f.finish()); fmt.Sprint(got) != fmt.Sprint(want) {
 			rt.Fatalf("it writes %v, want %v", got, want)
 		}
-		if s := f.session(); len(s.readers()) > 1 || s.holdsTail() || s.connector().Overlap != nil {
+		if s := f.session(); s.readers().Len() > 1 || s.holdsTail() || s.connector().Overlap != nil {
 			rt.Fatalf("%v and %v are left", s.readers(), s.connector().Overlap)
 		}
 	})

@@ -29,7 +29,7 @@ import (
 // message was acknowledged to the publisher long ago.
 func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 	if m.lacksRoom(c) {
-		m.queues.NoteRefusal(m.hasOverfullHistory())
+		m.queues.NoteRefusal(m.histories.HasOverfull())
 		return refuse(shoalpb.Code_CODE_NO_ROOM)
 	}
 	m.isFromNode = m.current.batch.Node != ""
@@ -43,10 +43,8 @@ func (m *machine) applyAppend(c *shoalpb.Append) *shoalpb.Answer {
 
 // applyLive applies a message that MatchVolatile has marked with Volatile.Joins.
 func (m *machine) applyLive(c *shoalpb.Live) {
-	if h := m.sessions.byClient[c.Client].history(); h != nil && !m.queues.IsFrozen() {
-		if !m.dropAtShortHistory(h, c.Message, false) {
-			m.storeInHistory(h, c.Message)
-		}
+	if s := m.sessions.byClient[c.Client]; s.history() != nil && !m.queues.IsFrozen() {
+		m.storeInHistory(s, c.Message, false)
 	} else if s := m.receiverOf(c); s != nil && !m.isPaused() {
 		m.deliverLive(s, c.Message)
 	} else if m.eff != nil {

@@ -49,18 +49,14 @@ func (m *machine) erasePart(c *shoalpb.ErasedPart) {
 	case s.history() == nil:
 		m.queues.ErasePart(m.handle(s), c)
 	default:
-		h := s.history()
-		erased, _ := records.Rewrite(c.From, c.Sum, c.Records, m.queues.SpoolSizes().BlockBytes)
-		if h.state.Erased += erased; h.pin.row != nil {
-			_, h.pin.readBytes = records.SealedBefore(h.pin.row.Offset)
-		}
+		m.histories.Erase(s.history(), c)
 	}
 }
 
 // spoolOf returns the history or the tail of s, nil if it has neither. s may be nil.
 func (m *machine) spoolOf(s *session) *spool.Spool {
 	if h := s.history(); h != nil {
-		return h.spool
+		return m.spools.Find(h.Spool())
 	}
 	if s == nil || !s.queue.HasTail() {
 		return nil

@@ -1,8 +1,6 @@
 package shard
 
 import (
-	"slices"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
@@ -54,13 +52,14 @@ func (m *machine) holderOfMessages(s *session) Holder {
 
 // NextHistory returns the first history whose session has this Client Identifier or a later one.
 func (m *machine) NextHistory(client string) (h Holder, ok bool) {
-	i := slices.IndexFunc(m.histories.list, func(h *history) bool { return h.session.client >= client })
-	if i < 0 {
-		return h, false
+	for x := range m.histories.All {
+		if s := sessionOf(x.Row()); s.client >= client {
+			h = m.holderOfMessages(s)
+			h.History = x.Definition().Name
+			return h, true
+		}
 	}
-	h = m.holderOfMessages(m.histories.list[i].session)
-	h.History = m.histories.list[i].state.Definition.Name
-	return h, true
+	return h, false
 }
 
 // Queues visits the sessions from a Client Identifier on, in order, except those of histories.

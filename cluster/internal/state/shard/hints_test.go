@@ -59,7 +59,7 @@ func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 				t.Fatal(fmt.Sprintf("after entry %d, %s %s", m.Applied(), s.client, problem))
 			}
 		}
-		if len(s.readers()) > 0 && s.attached() && (s.queue.Len() != before.queued[s] || s.conn != before.conns[s]) && !slices.Contains(eff.Reading, s.client) {
+		if s.readers().Len() > 0 && s.attached() && (s.queue.Len() != before.queued[s] || s.conn != before.conns[s]) && !slices.Contains(eff.Reading, s.client) {
 			t.Fatal("the readers of", s.client, "are not woken")
 		}
 	}

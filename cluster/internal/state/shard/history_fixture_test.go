@@ -57,7 +57,7 @@ func (r memRows) stepEntries(t failer, step HistoryStep) (list []spool.Entry) {
 // historyPage returns what a leader would propose for a reader, or nil if its history does not exist. It selects no times.
 func (r memRows) historyPage(t failer, m *Machine, client string, sub *shoalpb.Subscription, limit int) *shoalpb.Proposal {
 	t.Helper()
-	step, ok := m.SeekReader(sub.History)
+	step, ok := m.Histories().NextOfReader(sub.History)
 	if !ok {
 		return nil
 	}
@@ -112,7 +112,9 @@ func newHistoryFixture(t testing.TB, list ...*shoalpb.HistoryDefinition) history
 	return f
 }
 
-func (f historyFixture) info(name string) *shoalpb.HistoryInfo { return f.m.Histories(name)[0] }
+func (f historyFixture) info(name string) *shoalpb.HistoryInfo {
+	return f.m.Histories().Describe(name)[0]
+}
 
 func (f historyFixture) connect(client string, limits *shoalpb.QueueLimits) scriptConn {
 	open := &shoalpb.Open{Client: client, ExpiryS: neverExpires, Window: 3, Limits: limits}

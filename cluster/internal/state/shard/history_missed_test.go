@@ -19,7 +19,7 @@ func TestNewReaderOfARestoredHistoryMissesNothing(t *testing.T) {
 	f.restart()
 	i := f.info("h")
 	for _, c := range []struct{ offset, missed uint64 }{{i.First, 0}, {i.End, 0}, {90, 10}} {
-		if step, _ := f.m.SeekHistory(&shoalpb.HistoryCursor{Name: "h", Id: 7, Offset: c.offset}); step.Cursor.Missed != c.missed {
+		if step, _ := f.m.Histories().Next(&shoalpb.HistoryCursor{Name: "h", Id: 7, Offset: c.offset}); step.Cursor.Missed != c.missed {
 			t.Errorf("a reader at %d misses %d messages, want %d", c.offset, step.Cursor.Missed, c.missed)
 		}
 	}
@@ -30,7 +30,7 @@ func TestRangeMissesOnlyItsOwnMessages(t *testing.T) {
 	f := newHistoryFixture(t, definition("h", 0, 400, "#"))
 	f.publish("t", 100)
 	for offset, missed := range map[uint64]uint64{5: 15, 20: 0, 25: 0} {
-		step, _ := f.m.SeekHistory(&shoalpb.HistoryCursor{Name: "h", Id: f.info("h").State.Id, Offset: offset, End: new(uint64(20))})
+		step, _ := f.m.Histories().Next(&shoalpb.HistoryCursor{Name: "h", Id: f.info("h").State.Id, Offset: offset, End: new(uint64(20))})
 		if step.Cursor.Missed != missed || step.Part.From != step.Part.To {
 			t.Errorf("a range from %d to 20 misses %d messages, want %d, and goes on with %+v", offset, step.Cursor.Missed, missed, step.Part)
 		}
@@ -71,7 +71,7 @@ func TestGapsAreNotMissed(t *testing.T) {
 	i := f.info("h")
 	for n, offset := range ends {
 		c := &shoalpb.HistoryCursor{Name: "h", Id: i.State.Id, Offset: offset - 7}
-		step, _ := f.m.SeekHistory(c)
+		step, _ := f.m.Histories().Next(c)
 		if want := uint64(100*(3-n)+7) - i.Messages; step.Cursor.Missed != want {
 			t.Errorf("a reader from before jump %d misses %d messages, want %d", n+1, step.Cursor.Missed, want)
 		}

@@ -8,6 +8,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
+const hourUs = 3600_000_000
+
 // periodsInHours returns periods with their times in whole hours after start. A time of 0 is left out.
 func periodsInHours(list []*shoalpb.HistoryPeriod, start uint64) (texts []string) {
 	hours := func(us uint64) any {
@@ -37,12 +39,6 @@ func TestHistoryRemembersWhenItHadEachFilter(t *testing.T) {
 	if got, want := periodsInHours(f.info("h").State.Kept, start), []string{"a:0-", "b:0-1", "c:1-", "b:2-"}; !slices.Equal(got, want) {
 		t.Errorf("it has kept %q, want %q", got, want)
 	}
-	for n := range 2 * maxKeptPeriods {
-		change("a", fmt.Sprint(n))
-	}
-	if kept := f.info("h").State.Kept; len(kept) != maxKeptPeriods || kept[0].Filter != "a" || kept[0].SinceUs != start {
-		t.Errorf("after many changes it has %d periods, first %v; want %d, first that of a", len(kept), kept[0], maxKeptPeriods)
-	}
 }
 
 func TestHistoryRemembersItsInterruptions(t *testing.T) {
@@ -58,22 +54,13 @@ func TestHistoryRemembersItsInterruptions(t *testing.T) {
 		}
 		f.propose(&shoalpb.Proposal{Load: l})
 	}
-	recoverLater := func() {
-		f.wallUs += hourUs
-		f.publish("t", 1)
-		f.wallUs += hourUs
-		f.propose(&shoalpb.Proposal{Recover: &shoalpb.Recover{Server: &shoalpb.NodeDisk{}, Shards: 1}})
-		f.restart()
-	}
-	recoverLater()
+	f.wallUs += hourUs
+	f.publish("t", 1)
+	f.wallUs += hourUs
+	f.propose(&shoalpb.Proposal{Recover: &shoalpb.Recover{Server: &shoalpb.NodeDisk{}, Shards: 1}})
+	f.restart()
 	state = f.info("h").State
 	if got, want := periodsInHours(slices.Concat(state.Kept, state.Interruptions), start), []string{"t:-", ":0-3", ":4-5"}; !slices.Equal(got, want) {
 		t.Errorf("its periods are %q, want %q", got, want)
-	}
-	for range maxInterruptions - 1 {
-		recoverLater()
-	}
-	if got := periodsInHours(f.info("h").State.Interruptions, start); len(got) != maxInterruptions || got[0] != ":0-5" {
-		t.Errorf("its interruptions are %q, want %d that begin with the first two as one", got, maxInterruptions)
 	}
 }

@@ -16,15 +16,14 @@ func pinnedFixture(t *testing.T, maxBytes uint64) historyFixture {
 	f.replay(c)
 	f.leave(c)
 	f.publish("t", 100)
-	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(f.m.ReaderPins(0), true, 0)})
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.Histories().NextPins(f.m.ReaderPins(0), true, 0)})
 	return f
 }
 
 func (f historyFixture) setRoom(unreadQuota, evicted uint64) {
-	h := f.m.findHistory("h")
 	f.propose(&shoalpb.Proposal{Room: &shoalpb.Room{
-		Capacity: 1 << 20, Limit: 1 << 20, Full: 1 << 20, Queues: []*shoalpb.QueueBytes{{Client: h.unreadName(), Bytes: unreadQuota}},
-		Evictions: []*shoalpb.QueueBytes{{Client: h.session.client, Bytes: evicted}},
+		Capacity: 1 << 20, Limit: 1 << 20, Full: 1 << 20, Queues: []*shoalpb.QueueBytes{{Client: names.Session("h") + "/unread", Bytes: unreadQuota}},
+		Evictions: []*shoalpb.QueueBytes{{Client: names.Session("h"), Bytes: evicted}},
 	}})
 }
 
@@ -34,14 +33,14 @@ func (f historyFixture) stops() []*shoalpb.Stop { return f.m.Stops(false, f.m.Cl
 func TestNoEvictionPassesAPin(t *testing.T) {
 	f := pinnedFixture(t, 1<<20)
 	f.restart()
-	if next := f.m.NextPins(nil, false, 0); next != nil {
+	if next := f.m.Histories().NextPins(nil, false, 0); next != nil {
 		t.Errorf("without the answer of the reader's shard: %v", next)
 	}
 	f.setRoom(1<<20, 1<<30)
 	if h := f.info("h"); h.First > 100 || h.First < 90 || len(f.stops()) > 0 {
 		t.Errorf("the history begins at %d, and has the stops %v", h.First, f.stops())
 	}
-	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(nil, true, 0)})
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.Histories().NextPins(nil, true, 0)})
 	if f.setRoom(1<<20, 1<<30); f.info("h").Messages > 0 {
 		t.Errorf("without readers: %v", f.info("h"))
 	}
@@ -105,13 +104,13 @@ func TestDefaultSizeKeepsUnread(t *testing.T) {
 	}
 	var cursors []*shoalpb.HistoryCursor
 	f.m.Cursors("app", func(_ string, c *shoalpb.HistoryCursor) { cursors = append(cursors, c) })
-	if u := f.m.Unread(cursors, 0)[0]; !u.ByDisk {
+	if u := f.m.Histories().Unread(cursors, 0)[0]; !u.ByDisk {
 		t.Errorf("the forecast is by max-bytes: %v", u)
 	}
 	if f.setRoom(1, 0); len(f.stops()) != 1 {
 		t.Errorf("in a shortage, the stops are %v", f.stops())
 	}
-	f.propose(&shoalpb.Proposal{HistoryPins: f.m.NextPins(nil, true, 0)})
+	f.propose(&shoalpb.Proposal{HistoryPins: f.m.Histories().NextPins(nil, true, 0)})
 	if h := f.info("h"); h.Bytes > names.DefaultBytes || h.Bytes < names.DefaultBytes-2*size {
 		t.Errorf("without readers it has %d bytes", h.Bytes)
 	}

@@ -35,7 +35,7 @@ func (s *session) runsHistoryReplay() bool {
 }
 
 // readsHistories reports whether the leader fills the queue of s from histories.
-func (s *session) readsHistories() bool { return len(s.readers()) > 0 || s.runsHistoryReplay() }
+func (s *session) readsHistories() bool { return s.readers().Len() > 0 || s.runsHistoryReplay() }
 
 // replayReader returns the subscription with which the leader reads the replay of s. As for live messages, a topic is taken to
 // be allowed unless the queue knows otherwise.

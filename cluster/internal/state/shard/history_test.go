@@ -19,7 +19,7 @@ func TestRandomWithHistories(t *testing.T) {
 		number := func(label string, of ...uint64) uint64 { return of[w.choose(len(of), label)] }
 		for _, client := range []string{"c0", "c1", "c2"} {
 			if s := r.m.sessions.byClient[client]; s != nil {
-				for _, sub := range s.readers() {
+				for _, sub := range s.readers().All() {
 					if p := r.rows.historyPage(r.t, r.m, client, sub, 1+w.choose(9, "page")); p != nil {
 						list = append(list, p)
 					}
@@ -29,7 +29,7 @@ func TestRandomWithHistories(t *testing.T) {
 		if w.choose(5, "history budget") == 4 {
 			list = append(list, &shoalpb.Proposal{HistoryBudget: &shoalpb.HistoryBudget{Bytes: number("bytes", 1<<30, 500, 1)}})
 		}
-		if pins := r.m.NextPins(r.m.ReaderPins(0), true, 0); pins != nil && w.choose(2, "pins") == 1 {
+		if pins := r.m.Histories().NextPins(r.m.ReaderPins(0), true, 0); pins != nil && w.choose(2, "pins") == 1 {
 			list = append(list, &shoalpb.Proposal{HistoryPins: pins})
 		}
 		d := definition(w.one("history", "h", "i"), number("age", 0, 100, 3000), number("size", 1<<20, 800, 1), w.one("kept", "#", "a/#"), w.filter())
@@ -143,7 +143,7 @@ func TestEvictedHistoryGivesWay(t *testing.T) {
 	f.restart()
 	f.publish("often", 50)
 	const budget = 1000
-	f.evict(f.m.findHistory("large").session.client, f.m.HistoryUsage().Used-budget)
+	f.evict(names.Session("large"), f.m.Histories().Usage().Used-budget)
 	f.restart()
 	large, small := f.info("large"), f.info("small")
 	if used := large.Bytes + small.Bytes; used > budget || used < budget-150 || small.Messages != 10 || large.State.RemovedForDisk+large.Messages != 260 {
@@ -173,8 +173,8 @@ func TestHistoryCommands(t *testing.T) {
 		code, stores := f.do(historyCommand(step.action, definition("h", 0, 1<<20, step.filter))).GetCode(), ""
 		f.restart()
 		for _, name := range []string{"a", "b", "c"} {
-			before := f.m.HistoryUsage().Used
-			if f.publish(name, 10); f.m.HistoryUsage().Used > before {
+			before := f.m.Histories().Usage().Used
+			if f.publish(name, 10); f.m.Histories().Usage().Used > before {
 				stores += name
 			}
 		}
@@ -255,7 +255,7 @@ func TestHistoryCommandMayExpectADefinition(t *testing.T) {
 			t.Fatal(action, code)
 		}
 	}
-	if code := expecting(changed, shoalpb.HistoryCommand_ACTION_REMOVE, read); code != shoalpb.Code_CODE_DONE || len(f.m.Histories("h")) > 0 {
+	if code := expecting(changed, shoalpb.HistoryCommand_ACTION_REMOVE, read); code != shoalpb.Code_CODE_DONE || len(f.m.Histories().Describe("h")) > 0 {
 		t.Fatal("the removal:", code)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -19,7 +20,7 @@ func TestUnreadCountsRecords(t *testing.T) {
 	i := f.info("h")
 	unread := func(c *shoalpb.HistoryCursor) *shoalpb.HistoryUnread {
 		c.Name, c.Id = "h", i.State.Id
-		return f.m.Unread([]*shoalpb.HistoryCursor{c}, f.m.Clock())[0]
+		return f.m.Histories().Unread([]*shoalpb.HistoryCursor{c}, f.m.Clock())[0]
 	}
 	for offset := range uint64(31) {
 		if u := unread(&shoalpb.HistoryCursor{Offset: offset}); u.Messages != 50-offset || u.Bytes > u.KeptBytes || u.KeptBytes > i.Bytes || u.Outdated {
@@ -39,7 +40,7 @@ func TestUnreadCountsRecords(t *testing.T) {
 func TestReadersTakeTheMemoryOfSubscriptions(t *testing.T) {
 	f := newHistoryFixture(t, definition("h", 0, 1<<20, "#"))
 	c, before := f.connect("c", nil), f.m.Stats()
-	f.propose(Limits{HeldBytes: before.HeldBytes + 5*readerOverhead}.Proposal())
+	f.propose(Limits{HeldBytes: before.HeldBytes + 5*history.ReaderOverhead}.Proposal())
 	granted := 0
 	for f.follow(c, readerOf("h", strconv.Itoa(granted))).GetSubscribe() != nil {
 		granted++

@@ -77,7 +77,7 @@ func newQueueIndex() (x queueIndex) {
 	return x
 }
 
-func (s *session) needsSurveys() bool { return s.queue.Len() > 0 || len(s.readers()) > 0 }
+func (s *session) needsSurveys() bool { return s.queue.Len() > 0 || s.readers().Len() > 0 }
 
 // noteChange must follow each change of s, and its removal. A connected client's empty queue stays until a survey, or it
 // would come and go with each message.
@@ -202,7 +202,7 @@ func (m *machine) surveyQueue(active *indexedQueue, now uint64, v Survey) {
 func (m *machine) mayBeIdle(s *session) bool {
 	_, isStopping := m.hints.stopping[s.client]
 	q := &s.queue
-	return s.owner == nil && m.roleOf(s) == backlog.Client && !(isStopping && q.Blocks()) && !q.HasTail() && len(s.readers()) == 0 &&
+	return s.owner == nil && m.roleOf(s) == backlog.Client && !(isStopping && q.Blocks()) && !q.HasTail() && s.readers().Len() == 0 &&
 		q.Len() < manyMessages && q.Bytes() <= math.MaxInt32
 }
 

@@ -155,7 +155,7 @@ func (m *machine) resetSession(s *session) {
 
 // endSession is resetSession, and tells the leader why a durable session ends with subscriptions or messages.
 func (m *machine) endSession(s *session, why string) {
-	if m.eff != nil && s.durable && len(s.subs)+len(s.readers())+s.queue.Len() > 0 {
+	if m.eff != nil && s.durable && len(s.subs)+s.readers().Len()+s.queue.Len() > 0 {
 		m.eff.Ended = append(m.eff.Ended, Ended{s.client, why})
 	}
 	if m.isDeleting = why == endedByOperator; m.isDeleting || why == endedByExpiry {

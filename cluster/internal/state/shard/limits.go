@@ -161,8 +161,6 @@ const (
 	willOverhead      = 350
 	subjectOverhead   = 300
 	stringOverhead    = 16
-	// A subscription to a history takes readerOverhead besides its filter: two messages of protobuf, and session.extra.
-	readerOverhead = 500
 
 	// defaultRestoreBytes is enough for everything that a small shard has.
 	defaultRestoreBytes = 64 << 20
@@ -294,6 +292,7 @@ func (m *machine) putLimits(c *shoalpb.ShardLimits) {
 
 func (m *machine) setLimits(l Limits) {
 	m.limits = l
+	m.histories.SetPartBytes(l.PartBytes)
 	m.retained.SetLimits(retained.Limits{Messages: l.RetainedMessages, Bytes: l.RetainedBytes})
 	m.queues.SetShardLimits(backlog.ShardLimits{
 		QueueMessages: l.QueueMessages, QueueBytes: l.QueueBytes, Subscriptions: l.Subscriptions, Queued: l.Queued,

@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
@@ -121,13 +122,14 @@ type machine struct {
 	due      *due.List
 	spools   *spool.Set
 
-	histories historyTable
+	histories *history.Table
 	// tenantQuotas are by topic.TenantPayer, and immutable.
 	tenantQuotas map[uint64]*shoalpb.TenantQuota
 
 	// Indexes and sums, derived from the above. Restore rebuilds them.
 
 	processes processTable
+	readers   readerIndex
 	quotas    *quota.Book
 	// deadlines has the deadlines of detached sessions, the earliest first.
 	deadlines *ordered.Heap[deadline]
@@ -233,9 +235,8 @@ func New(c Config) *Machine {
 		due:      due.NewList(file, bodies),
 		spools:   spool.NewSet(file),
 
-		histories: historyTable{readers: map[*session]struct{}{}},
-
 		processes:       processTable{streams: streams, byKey: map[processKey]*process{}},
+		readers:         readerIndex{sessions: map[*session]struct{}{}},
 		quotas:          quotas,
 		deadlines:       newDeadlines(),
 		withFormer:      map[*session]struct{}{},
@@ -250,6 +251,7 @@ func New(c Config) *Machine {
 		matcher: newMatcher(),
 	}}
 	m.queues = backlog.NewStore(backlog.Config{Now: &m.now, Rules: &m.rules, File: file, Pool: m.pool, Bodies: bodies, Quotas: quotas, Spools: m.spools})
+	m.histories = history.NewTable(history.Config{Group: c.Group, Now: &m.now, Rules: &m.rules, File: file, Spools: m.spools, Disks: m.queues})
 	m.retained = retained.NewStore(retained.Config{Rules: &m.rules, File: file, Bodies: bodies, Quotas: quotas, SlotOf: c.SlotOf})
 	m.setFormat(logformat.FirstFormat)
 	m.setLimits(c.limits)
@@ -293,7 +295,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	}
 	m.payDebt()
 	m.cache.trim(m.cfg.cache, m.now.Clock)
-	m.trimHistories()
+	m.settleHistories()
 	m.settleTails()
 	m.releaseSnapshots()
 	m.recent.Trim(m.now.Clock, m.resumedAt, m.cfg.RestoreBytes, (*session).isKept)
@@ -321,7 +323,9 @@ func (m *machine) beginEntry(index uint64, e *shoalpb.Entry, eff *Effects) {
 // setFormat puts the rules of a format in force.
 func (m *machine) setFormat(number uint32) {
 	charge := func(sign int) { // the charges depend on the rules
-		m.countAllReaders(sign)
+		for s := range m.readers.sessions {
+			m.countReaders(s, sign)
+		}
 		for h := range m.handles {
 			m.queues.Charge(h, sign)
 		}
@@ -357,7 +361,7 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 func (m *machine) applyRecover(r *shoalpb.Recover) {
 	m.streams.Adopt(r.Shards)
 	m.forgetIncarnations()
-	m.interruptHistories()
+	m.histories.Interrupt()
 	m.sendAllRoutes()
 }
 

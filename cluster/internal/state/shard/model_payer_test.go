@@ -187,7 +187,7 @@ func checkPayers(t *rapid.T, m *Machine) {
 		holder := want.Use(m.holderOf(s).Key)
 		p := holder.Charged()
 		users[p.User] = p
-		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes+m.readerBytes(s.readers()...))
+		want.Hold(p, willBytes(s.will())+len(s.subs)*subscriptionBytes+m.readerBytes(s.readers().All()...))
 		for _, sub := range s.subs {
 			p.Shared += uint64(m.filterSurcharge(sub.filter.name))
 		}

@@ -124,13 +124,13 @@ func (m *machine) matchesRequest(q *shoalpb.SessionsRequest, s *session) bool {
 	return (s.durable || connected) && (connected || !q.Connected) && (!connected || !q.Away) &&
 		(q.Node == "" || connected && s.owner.node == q.Node) &&
 		(q.Payer == 0 || m.userHashOf(s) == q.Payer) &&
-		(uint64(s.queue.Len()) >= q.MinQueued || len(s.readers()) > 0)
+		(uint64(s.queue.Len()) >= q.MinQueued || s.readers().Len() > 0)
 }
 
 // subscriptionsWith returns the subscriptions of both sorts whose filters begin with prefix, ascending by filter.
 func (s *session) subscriptionsWith(prefix string) []*shoalpb.Subscription {
 	list := s.subs.withPrefix(prefix)
-	for _, r := range s.readers() {
+	for _, r := range s.readers().All() {
 		if strings.HasPrefix(r.Filter, prefix) {
 			i, _ := slices.BinarySearchFunc(list, r, func(a, b *shoalpb.Subscription) int { return strings.Compare(a.Filter, b.Filter) })
 			list = slices.Insert(list, i, r)

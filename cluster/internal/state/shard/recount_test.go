@@ -17,7 +17,7 @@ func recount(t *rapid.T, m *Machine) {
 		if s.hasWill() {
 			wills += body.ContentBytes(s.will().Message) + body.Overhead
 		}
-		subscribed += len(s.subs) + len(s.readers())
+		subscribed += len(s.subs) + s.readers().Len()
 		sharing += len(s.subs.shared())
 		if s.hasFormer() {
 			held[s] = struct{}{}

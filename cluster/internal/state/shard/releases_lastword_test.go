@@ -26,7 +26,7 @@ var lastWordScenes = []scene{
 			{Action: shoalpb.ConnectorCommand_ACTION_END_OVERLAP},
 		} {
 			x.publish(1, &shoalpb.Message{Topic: "t", Payload: []byte{byte(i)}, Qos: 1})
-			h := x.m.Histories("h")[0]
+			h := x.m.Histories().Describe("h")[0]
 			c.Client, c.Conn, c.Former = testConnector, conn, &shoalpb.HistoryMark{Id: h.State.Id, First: 1, End: h.End, NowUs: 1000 * x.index}
 			x.do(&shoalpb.Command{Connector: c})
 		}

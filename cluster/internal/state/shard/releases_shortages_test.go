@@ -165,8 +165,8 @@ var shortageScenes = []scene{
 			x.do(&shoalpb.Command{History: &shoalpb.HistoryCommand{Action: shoalpb.HistoryCommand_ACTION_CHANGE, Definition: second, Expected: expected}})
 		}
 		pin := &shoalpb.HistoryPin{Name: "h", Id: 1, Offset: 1, SinceUs: 1, Client: "a", AwayMs: 2, AtMs: 3, Payer: 7, Filters: []string{"t"}}
-		if h := x.m.sessions.byClient[names.Session("h")].history(); h != nil {
-			pin.Id = h.state.Id
+		for _, h := range x.m.Histories().Describe("h") {
+			pin.Id = h.State.Id
 		}
 		x.propose(&shoalpb.Proposal{HistoryPins: &shoalpb.HistoryPins{Pins: []*shoalpb.HistoryPin{pin}}})
 		x.publish(30, reading(1))

@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/logformat"
@@ -52,8 +53,6 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.queues.RestoreBudgets(row)
 	m.lossHistory = row.Losses
 	m.spools.SetLastID(row.LastSpool)
-	m.histories.budget, m.histories.removed, m.histories.abandoned = row.HistoryBudget, row.RemovedHistories, row.Abandoned
-	r.historyPins = row.HistoryPins
 	for _, q := range row.TenantQuotas {
 		m.storeTenantQuota(q)
 	}
@@ -65,22 +64,20 @@ func (r *restorer) metaRow(_, v []byte) error {
 		m.counters = row.Counters
 	}
 	m.outboxes.Restore(row.Outboxes)
-	r.hasMeta = true
+	r.meta = row
 	return m.streams.LoadRow(row.Streams)
 }
 
 // restorer reads a state file into a new machine. applyArrival also uses it, for the sessions of
 // another shard.
 type restorer struct {
-	m       *machine
-	bodies  *body.Restorer
-	queues  *queue.Restorer
-	hasMeta bool
+	m      *machine
+	bodies *body.Restorer
+	queues *queue.Restorer
+	meta   *shoalpb.ShardMeta // nil if the file has none
 	// pinned has the numbers of the bodies that apply will need in memory.
 	pinned map[uint64]bool
 	conns  []restoredConn
-	// historyPins wait for their histories.
-	historyPins []*shoalpb.HistoryPin
 }
 
 // restoredConn is a connection that owns a session, owned it, or bids for it.
@@ -133,8 +130,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 	}
 	m.queues.ChargeTails()
 	m.queues.NoteRoomUsed()
-	m.restorePins(r.historyPins)
-	m.noteShortHistories()
+	m.histories.RestoreMeta(r.meta)
 	return nil
 }
 
@@ -182,13 +178,13 @@ func (r *restorer) placeConns() {
 // check returns an error if a row is missing, or if nothing refers to a row.
 func (r *restorer) check() error {
 	m := r.m
-	if !r.hasMeta && (len(m.sessions.byClient) > 0 || r.bodies.Len() > 0 || m.filters.len() > 0) {
+	if r.meta == nil && (len(m.sessions.byClient) > 0 || r.bodies.Len() > 0 || m.filters.len() > 0) {
 		return fmt.Errorf("the meta row is missing: %w", statefile.ErrCorrupt)
 	}
 	if seq, ok := r.bodies.Unused(); ok {
 		return fmt.Errorf("message body %d is not referenced: %w", seq, statefile.ErrCorrupt)
 	}
-	if m.spools.Len() != m.queues.DiskUsage().Tails+len(m.histories.list) {
+	if m.spools.Len() != m.queues.DiskUsage().Tails+m.histories.Len() {
 		return fmt.Errorf("a spool belongs to no session: %w", statefile.ErrCorrupt)
 	}
 	if err := r.queues.Done(); err != nil {
@@ -219,8 +215,8 @@ func (m *machine) restoreFilter(k, v []byte) error {
 
 // restoreSubscriptions restores the subscriptions of a session.
 func (m *machine) restoreSubscriptions(s *session, rows []*shoalpb.Subscription) error {
-	for n := len(rows); n > 0 && isReader(rows[n-1]); n-- {
-		m.addReader(s, rows[n-1])
+	for n := len(rows); n > 0 && history.IsReader(rows[n-1]); n-- {
+		m.changeReaders(s, func(rs *history.Readers) { rs.Set(rows[n-1]) })
 		rows = rows[:n-1]
 	}
 	if len(rows) > 0 {

@@ -5,6 +5,7 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -35,7 +36,7 @@ func (s *session) fingerprints() (list []uint64, route uint64) {
 // Fingerprint returns a hash of a subscription with its options. It is 0, which no session reports, for one that has more
 // than that. Shards apply it, so it must never change.
 func Fingerprint(s *shoalpb.Subscription) uint64 {
-	if isReader(s) || len(s.ReceiveRules) > 0 {
+	if history.IsReader(s) || len(s.ReceiveRules) > 0 {
 		return 0
 	}
 	head := binary.LittleEndian.AppendUint32([]byte{byte(optionsOf(s))}, s.Identifier)

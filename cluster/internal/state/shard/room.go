@@ -20,7 +20,7 @@ func (m *machine) applyRoom(c *shoalpb.Room) {
 	m.queues.SetRoom(c)
 	m.queues.FollowQuotas(m.handles)
 	m.noteRoomMoved()
-	m.histories.budget = 0
+	m.histories.SetBudget(0)
 	if c.Purge {
 		m.cache.purge()
 		m.sessions.sorted.From("", func(s *session) bool {
@@ -30,7 +30,7 @@ func (m *machine) applyRoom(c *shoalpb.Room) {
 	}
 	for _, e := range c.Evictions {
 		if s := m.sessions.byClient[e.Client]; s.history() != nil {
-			m.evictHistory(s.history(), e.Bytes)
+			m.histories.Evict(s.history(), e.Bytes)
 		} else if s != nil {
 			m.queues.Evict(m.tailedOf(s), e.Bytes)
 		}
@@ -80,8 +80,8 @@ func (m *machine) Holdings(after string, now uint64, yield func(capacity.Holding
 			return false
 		}
 		place, cost = s.client, cost+holdingsScan/sessionScan
-		if h := s.history(); h != nil && h.spool.Len() > 0 {
-			for _, y := range h.holdings() {
+		if h := s.history(); h != nil && h.Len() > 0 {
+			for _, y := range h.Holdings() {
 				yield(y)
 			}
 		} else if x := m.tailedOf(s); x.Len() > 0 && (!s.readsHistories() || !x.IsReadAhead()) { // a copy must push nothing out
@@ -103,12 +103,5 @@ func (m *machine) userOf(s *session, role backlog.Role) uint64 {
 	} else if role != backlog.Connector {
 		return m.payerOf(s).User
 	}
-	return ownerOf(name)
-}
-
-// ownerOf returns the owner for a session that has a share of its own.
-func ownerOf(name string) uint64 {
-	h := fnv.New64a()
-	h.Write([]byte(name))
-	return h.Sum64()
+	return capacity.OwnerOf(name)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -77,8 +78,8 @@ type extra struct {
 	values      uint64     // the retained messages that the owner was sent with QoS 0
 
 	connector *shoalpb.ConnectorState // nil for a client's session
-	history   *history                // nil unless it is that of a history
-	readers   []*shoalpb.Subscription // its subscriptions to histories, ascending by filter
+	history   *history.History        // nil unless it is that of a history
+	readers   history.Readers         // its subscriptions to histories
 	// historyReplay is the latest one, or nil. It is immutable: a change replaces it.
 	historyReplay *shoalpb.HistoryReplay
 }
@@ -129,10 +130,10 @@ func (s *session) ensureExtra() *extra {
 // dropEmptyExtra frees the extra of a session that no longer needs it. Most have needed one for a replay.
 func (s *session) dropEmptyExtra() {
 	x := s.extra
-	if x == nil || len(x.former)+len(x.exchanges)+len(x.replays)+len(x.readers) > 0 {
+	if x == nil || len(x.former)+len(x.exchanges)+len(x.replays)+x.readers.Len() > 0 {
 		return
 	}
-	if x.former, x.exchanges, x.replays, x.readers = nil, nil, nil, nil; reflect.ValueOf(x).Elem().IsZero() {
+	if x.former, x.exchanges, x.replays = nil, nil, nil; reflect.ValueOf(x).Elem().IsZero() {
 		s.extra = nil
 	}
 }

@@ -48,8 +48,9 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq, row.Values = x.will, x.willConn, x.restoredSeq, x.values
-	row.Dropped, row.Connector, row.History = x.dropped, x.connector, x.history.row()
-	row.Subscriptions, row.HistoryReplay = append(row.Subscriptions, x.readers...), x.historyReplay
+	row.Dropped, row.Connector = x.dropped, x.connector
+	x.history.Record(row)
+	row.Subscriptions, row.HistoryReplay = append(row.Subscriptions, x.readers.All()...), x.historyReplay
 	if b := x.bid; b != nil {
 		row.Bid = &shoalpb.BidRow{Node: b.process.node, Boot: b.process.boot, Conn: b.conn, Present: b.present, Open: b.open}
 	}
@@ -92,8 +93,8 @@ func (r *restorer) sessionRow(k, v []byte) error {
 	if err == nil {
 		err = m.queues.Restore(m.handle(s), r.queues, string(k), row)
 	}
-	if err == nil {
-		err = m.restoreHistory(s, row.History)
+	if err == nil && row.History != nil {
+		s.ensureExtra().history, err = m.histories.Restore(s, row.History)
 	}
 	if err == nil {
 		err = r.extra(s, row)
@@ -157,7 +158,7 @@ func (r *restorer) pendingWill(s *session, row *shoalpb.WillRow) error {
 func (s *session) info(now uint64) *shoalpb.SessionInfo {
 	fetched := s.queue.Sent() // by the client's node, ahead of what the client takes
 	i := &shoalpb.SessionInfo{
-		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs) + len(s.readers())),
+		Client: s.client, Conn: s.conn, Durable: s.durable, ExpiryS: s.expiry, Subscriptions: uint64(len(s.subs) + s.readers().Len()),
 		Queued: uint64(s.queue.Len()), QueuedBytes: uint64(s.queue.Bytes()), TailMessages: uint64(s.queue.TailLen()),
 		InFlight: min(uint64(fetched), uint64(s.queue.Window())), Window: uint32(s.queue.Window()), Dropped: s.dropped(),
 	}

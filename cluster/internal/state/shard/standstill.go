@@ -87,7 +87,7 @@ func (s *session) standstill(now uint64) (x mqtt.Standstill, found bool) {
 		return x, false
 	case s.stillSince != 0 && still >= standstillMs && now < seen+presentMs:
 		x.ForMs, x.Skips = still, s.marks&skips != 0
-	case s.owner == nil && (q.Len() >= manyMessages || len(s.readers()) > 0):
+	case s.owner == nil && (q.Len() >= manyMessages || s.readers().Len() > 0):
 		x.ForMs, x.IsAway = quota.Free(now, seen), true
 	default:
 		return x, false

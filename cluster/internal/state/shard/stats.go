@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 )
 
@@ -68,10 +69,10 @@ func (m *machine) Stats() Stats {
 	records, counted := m.queues.Records()
 	light, _ := m.queues.Light()
 	return Stats{
-		Sessions:      len(m.sessions.byClient) - len(m.histories.list),
+		Sessions:      len(m.sessions.byClient) - m.histories.Len(),
 		Durable:       int(total.Sessions),
 		Attached:      m.processes.attached,
-		Subscriptions: m.subscriptionCount + m.histories.readerCount,
+		Subscriptions: m.subscriptionCount + m.readers.count,
 		Shared:        m.sharedCount,
 		Filters:       m.filters.len(),
 		HeldBytes:     total.Held,
@@ -149,7 +150,7 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	_, counted := m.queues.Records()
 	light, _ := m.queues.Light()
 	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
-	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.histories.readerCount*readerOverhead+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
+	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.readers.count*history.ReaderOverhead+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
 	add("session_wills", m.storedWillBytes)
 	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.cache.byUse.Len()*cachedMemory+m.spools.Memory()+
 		(m.pool.Used()-m.pool.Packed())*queueMemory+m.pool.Packed()*packedMemory+

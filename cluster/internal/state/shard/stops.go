@@ -108,7 +108,12 @@ func (m *machine) noteRoomMoved() {
 // Stops returns the stops at the time now. hasOtherUsers says that the cluster has more than one user.
 func (m *machine) Stops(hasOtherUsers bool, now uint64) (x Stops) {
 	list := stopList{m: m, named: map[namedFilter]bool{}, shares: map[string]bool{}}
-	list.stops, x.Queues = m.historyStops(now)
+	for _, h := range m.Histories().Shortages(now) {
+		list.stops = append(list.stops, h.Stop)
+		x.Queues = append(x.Queues, StoppingQueue{
+			Client: h.Pin.Client, Limit: shoalpb.Limit(h.Stop.Limit), Payer: h.Pin.Payer, Filters: h.Pin.Filters, Messages: int(h.Messages), Bytes: h.Bytes, AwayMs: h.AwayMs,
+		})
+	}
 	isOverfull := m.queues.IsOverfull()
 	var ofTenants []*session
 	for _, client := range slices.Sorted(maps.Keys(m.hints.stopping)) {
@@ -235,12 +240,12 @@ func (l *stopList) isShareStopped(name string, isOwn bool) bool {
 
 // lacksRoom reports whether the shard must refuse a node's message: it is overfull, and a queue that would get the message is full.
 func (m *machine) lacksRoom(c *shoalpb.Append) bool {
-	if c.Message.Qos == 0 || c.HasCredit || m.current.batch.Node == "" || !m.queues.MayRefuse() && !m.hasOverfullHistory() {
+	if c.Message.Qos == 0 || c.HasCredit || m.current.batch.Node == "" || !m.queues.MayRefuse() && !m.histories.HasOverfull() {
 		return false
 	}
 	isFull := func(s *session) bool {
 		if h := s.history(); h != nil {
-			limit, _ := m.shortageOf(h)
+			limit, _ := m.histories.Shortage(h)
 			return limit != ""
 		}
 		return m.queues.Shortage(m.handle(s)) != ""

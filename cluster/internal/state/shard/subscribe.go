@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -24,8 +25,8 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		limit = min(limit, len(s.subs))
 	}
 	routed := c.Subscriptions
-	if slices.ContainsFunc(routed, isReader) {
-		routed = slices.DeleteFunc(slices.Clone(routed), isReader)
+	if slices.ContainsFunc(routed, history.IsReader) {
+		routed = slices.DeleteFunc(slices.Clone(routed), history.IsReader)
 	}
 	// readersFit counts both sorts, and lets a session that is above the limit replace what it has.
 	if !m.rules.ReplacesAboveLimit && s.subs.countWith(routed) > limit || !m.longFiltersFit(s, routed) || !m.patternsFit(s, routed) ||
@@ -45,7 +46,7 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 	var added []string
 	firstReplay, isSnapshot := m.nextReplay+1, false
 	for i, want := range c.Subscriptions {
-		if isReader(want) {
+		if history.IsReader(want) {
 			a.Existed[i] = m.setReader(s, want)
 			continue
 		}

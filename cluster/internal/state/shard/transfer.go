@@ -95,7 +95,7 @@ func (m *machine) removeTransferred(s *session) {
 	}
 	m.unsubscribeAll(s)
 	m.discardSnapshots(s)
-	m.deleteRecords(s.history())
+	m.deleteHistoryOf(s)
 	m.queues.Transfer(m.handle(s))
 	m.setWill(s, nil)
 	m.setDurable(s, false)

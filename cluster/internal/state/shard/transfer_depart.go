@@ -42,8 +42,8 @@ func (m *machine) TailSlots() (slots []uint32) {
 	for client := range m.Tails {
 		slots = append(slots, uint32(m.cfg.SlotOf(client)))
 	}
-	for _, h := range m.histories.list {
-		slots = append(slots, uint32(m.cfg.SlotOf(h.session.client)))
+	for h := range m.histories.All {
+		slots = append(slots, uint32(m.cfg.SlotOf(sessionOf(h.Row()).client)))
 	}
 	return slots
 }
@@ -129,7 +129,7 @@ func (d *departure) addSession(s *session, after uint64) (last uint64, err error
 		return 0, fmt.Errorf("client %q still has messages in transit to other shards", s.client)
 	}
 	if h := s.history(); h != nil {
-		return 0, fmt.Errorf("history %s stays in its shard", h.state.Definition.Name)
+		return 0, fmt.Errorf("history %s stays in its shard", h.Definition().Name)
 	}
 	if s.queue.TailLen() > 0 {
 		return 0, fmt.Errorf("client %q has a backlog on disk, which stays in its shard until it is delivered", s.client)

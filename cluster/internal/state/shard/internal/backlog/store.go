@@ -106,5 +106,8 @@ func (st *Store) payerOf(q *Queue) *quota.Payer { return st.quotas.At(q.payer) }
 
 func (st *Store) isPaused() bool { return st.now.PausedFor != 0 }
 
+// IsLoading reports whether a backup is being loaded.
+func (st *Store) IsLoading() bool { return st.loading > 0 }
+
 // IsFrozen reports whether no record may leave a spool now: a transfer or the load of a backup is under way.
-func (st *Store) IsFrozen() bool { return st.isPaused() || st.loading > 0 }
+func (st *Store) IsFrozen() bool { return st.isPaused() || st.IsLoading() }

@@ -1,4 +1,4 @@
-package shard
+package history
 
 import (
 	"slices"
@@ -17,8 +17,8 @@ const (
 )
 
 // noteFilters must be called when h has got a definition. was has the filters of the former one.
-func (m *machine) noteFilters(h *history, was []string) {
-	if !m.rules.HistoryPeriods {
+func (t *Table) noteFilters(h *History, was []string) {
+	if !t.rules.HistoryPeriods {
 		return
 	}
 	kept, filters := h.state.Kept, h.state.Definition.Filters
@@ -29,12 +29,12 @@ func (m *machine) noteFilters(h *history, was []string) {
 	}
 	for _, p := range kept {
 		if p.UntilUs == 0 && !slices.Contains(filters, p.Filter) {
-			p.UntilUs = max(m.now.WallUs, p.SinceUs+1)
+			p.UntilUs = max(t.now.WallUs, p.SinceUs+1)
 		}
 	}
 	for _, f := range filters {
 		if !slices.ContainsFunc(kept, func(p *shoalpb.HistoryPeriod) bool { return p.Filter == f && p.UntilUs == 0 }) {
-			kept = append(kept, &shoalpb.HistoryPeriod{Filter: f, SinceUs: m.now.WallUs})
+			kept = append(kept, &shoalpb.HistoryPeriod{Filter: f, SinceUs: t.now.WallUs})
 		}
 	}
 	excess := len(kept) - maxKeptPeriods
@@ -48,12 +48,12 @@ func (m *machine) noteFilters(h *history, was []string) {
 }
 
 // noteInterruption notes that h may lack what came between its newest record and now.
-func (m *machine) noteInterruption(h *history) {
-	if !m.rules.HistoryPeriods {
+func (t *Table) noteInterruption(h *History) {
+	if !t.rules.HistoryPeriods {
 		return
 	}
 	since := h.state.LastWallUs + 1
-	list := append(h.state.Interruptions, &shoalpb.HistoryPeriod{SinceUs: since, UntilUs: max(m.now.WallUs, since+1)})
+	list := append(h.state.Interruptions, &shoalpb.HistoryPeriod{SinceUs: since, UntilUs: max(t.now.WallUs, since+1)})
 	for len(list) > maxInterruptions {
 		list[1].SinceUs, list[1].UntilUs = min(list[0].SinceUs, list[1].SinceUs), max(list[0].UntilUs, list[1].UntilUs)
 		list = list[1:]

@@ -1,4 +1,4 @@
-package shard
+package history
 
 import (
 	"cmp"
@@ -11,44 +11,20 @@ import (
 // This file measures what readers have not read. Their shard has the cursors, and that of the history the records. No
 // command depends on it.
 
-// AllReaders returns the readers of all sessions, connected or not, in no order. It does not say what room they have.
-func (m *machine) AllReaders(now uint64) (list []Reader) {
-	for s := range m.histories.readers {
-		if !m.Owns(s.client) { // a transfer of slots has made a copy
-			continue
-		}
-		for _, sub := range s.readers() {
-			list = append(list, Reader{
-				Subscription: sub, IsConnector: s.connector() != nil, Client: s.client, Pins: m.pinsHistory(s, sub), AwayMs: m.handle(s).AwayMs(now),
-			})
-		}
-	}
-	return list
-}
-
-// Cursors visits the filters and cursors of a client's readers. Cursors are immutable.
-func (m *machine) Cursors(client string, visit func(filter string, c *shoalpb.HistoryCursor)) {
-	if s := m.sessions.byClient[client]; s != nil {
-		for _, sub := range s.readers() {
-			visit(sub.Filter, sub.History)
-		}
-	}
-}
-
 // Unread returns what lies behind each of cursors, or nil unless all have one name. now is the shard's clock as its leader
 // knows it.
-func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*shoalpb.HistoryUnread) {
+func (v View) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*shoalpb.HistoryUnread) {
 	if len(cursors) == 0 {
 		return nil
 	}
 	var outline spool.Outline
 	var d *shoalpb.HistoryDefinition
 	var maxBytes, diskBytes uint64
-	var keptFrom *shoalpb.HistoryPin                   // the limit of size stops there
-	if h := m.findHistory(cursors[0].Name); h != nil { // otherwise no step has a part
+	var keptFrom *shoalpb.HistoryPin              // the limit of size stops there
+	if h := v.t.Find(cursors[0].Name); h != nil { // otherwise no step has a part
 		outline, d = h.spool.Outline(), h.state.Definition
-		maxBytes, diskBytes = cmp.Or(d.MaxBytes, shoalpb.NoLimit), m.historyDiskRoom(h)
-		if m.keepsUnread(h) {
+		maxBytes, diskBytes = cmp.Or(d.MaxBytes, shoalpb.NoLimit), v.t.diskRoom(h)
+		if v.t.keepsUnread(h) {
 			keptFrom = h.pin.row
 		}
 	}
@@ -56,7 +32,7 @@ func (m *machine) Unread(cursors []*shoalpb.HistoryCursor, now uint64) (list []*
 		if from.Name != cursors[0].Name {
 			return nil
 		}
-		step, _ := m.SeekReader(from)
+		step, _ := v.NextOfReader(from)
 		c := cmp.Or(step.Cursor, from)
 		u := &shoalpb.HistoryUnread{Outdated: c.Id != from.Id || c.Missed != from.Missed}
 		if list = append(list, u); step.Part.From == step.Part.To {
@@ -84,15 +60,15 @@ func restBeyond(o spool.Outline, c *shoalpb.HistoryCursor) spool.Rest {
 	return o.Rest(min(*c.End, o.Until(c.UntilUs)))
 }
 
-// historyDiskRoom returns about how many bytes h may have before the disks shorten it, or stop the publishers of its unread part.
+// diskRoom returns about how many bytes h may have before the disks shorten it, or stop the publishers of its unread part.
 // Larger histories pay first.
-func (m *machine) historyDiskRoom(h *history) uint64 {
-	if r := m.queues.Rooms(); r != nil {
-		most := h.spool.Bytes() + quota.Free(r.Full, m.queues.RoomUsed())
+func (t *Table) diskRoom(h *History) uint64 {
+	if r := t.disks.Rooms(); r != nil {
+		most := h.spool.Bytes() + quota.Free(r.Full, t.disks.RoomUsed())
 		for _, q := range r.Queues {
 			if q.Client == h.unreadName() {
 				return q.Bytes
-			} else if q.Client == h.session.client {
+			} else if q.Client == h.client {
 				most = q.Bytes + h.unreadBytes()
 			}
 		}
@@ -101,9 +77,9 @@ func (m *machine) historyDiskRoom(h *history) uint64 {
 		}
 		return most
 	}
-	u := m.HistoryUsage()
+	u := t.View().Usage()
 	if u.Budget == 0 {
 		return shoalpb.NoLimit
 	}
-	return max(quota.Free(u.Budget, u.Used-h.spool.Bytes()), u.Budget/uint64(len(m.histories.list)))
+	return max(quota.Free(u.Budget, u.Used-h.spool.Bytes()), u.Budget/uint64(len(t.list)))
 }

@@ -1,4 +1,4 @@
-package shard
+package history
 
 import (
 	"bytes"
@@ -22,8 +22,8 @@ const (
 	minSourcePercent = 25
 )
 
-// historyInflow is what a replica has seen of a history since it has started.
-type historyInflow struct {
+// inflow is what a replica has seen of a history since it has started.
+type inflow struct {
 	clients, topics tally
 	halvedAt        uint64
 	// removedForSize is that of the state at the last message, and sizeFullUs is when it had grown last.
@@ -31,7 +31,7 @@ type historyInflow struct {
 }
 
 // noteInflow must be called before the state counts a message. now is the shard's clock.
-func (h *history) noteInflow(message *shoalpb.Message, now uint64) {
+func (h *History) noteInflow(message *shoalpb.Message, now uint64) {
 	x := &h.inflow
 	x.sizeFullUs, x.removedForSize = h.sizeFullUs(), h.state.RemovedForSize
 	if halvings := quota.Free(now, x.halvedAt) / sourceHalfLifeMs; halvings > 0 {
@@ -45,7 +45,7 @@ func (h *history) noteInflow(message *shoalpb.Message, now uint64) {
 }
 
 // sizeFullUs returns the time of the last message that has made h remove others for its max-bytes, or 0.
-func (h *history) sizeFullUs() uint64 {
+func (h *History) sizeFullUs() uint64 {
 	if h.state.RemovedForSize > h.inflow.removedForSize {
 		return h.state.LastWallUs
 	}
@@ -103,17 +103,17 @@ func (t *tally) largest() *shoalpb.HistorySource {
 	return &shoalpb.HistorySource{Name: bytes.Clone(top.name), Percent: uint32(percent)}
 }
 
-// HistoryOutlook describes the inflow of a history that exists, at a wall time. It leaves DiskRoom to the leader.
-func (m *machine) HistoryOutlook(name string, nowUs uint64) *shoalpb.HistoryOutlook {
-	h := m.findHistory(name)
+// Outlook describes the inflow of a history that exists, at a wall time. It leaves DiskRoom to the leader.
+func (v View) Outlook(name string, nowUs uint64) *shoalpb.HistoryOutlook {
+	h := v.t.Find(name)
 	o := &shoalpb.HistoryOutlook{Client: h.inflow.clients.largest(), Topic: h.inflow.topics.largest(), SizeFullUs: h.sizeFullUs()}
 	if h.spool.Len() > 0 {
 		span := min(max(quota.Free(nowUs, h.spool.Front().MinWallUs), minInflowUs), hourUs)
 		o.BytesPerHour = uint64(float64(h.spool.BytesSince(quota.Free(nowUs, span))) * hourUs / float64(span))
 	}
 	if parts := uint64(h.spool.Parts()); parts > 0 {
-		all, most := m.historyParts(), m.queues.SpoolSizes().MaxParts()
-		allowed := max(quota.Free(most, all-parts), most/uint64(len(m.histories.list))) // the largest history gives way
+		all, most := v.t.parts(), v.t.disks.SpoolSizes().MaxParts()
+		allowed := max(quota.Free(most, all-parts), most/uint64(len(v.t.list))) // the largest history gives way
 		o.MemoryRoom = allowed * ((h.spool.Bytes() - h.spool.OpenBytes()) / parts)
 	}
 	return o
