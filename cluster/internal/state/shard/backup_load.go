@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
@@ -198,7 +199,9 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	m.setDurable(s, true)
 	m.queues.Resume(m.handle(s), c.NextSeq+skippedIdentifiers, c)
 	m.noteRestored(s, c)
-	s.restoreConnector(c.Connector)
+	if c.Connector != nil {
+		s.ensureExtra().connector = connector.Load(c.Connector)
+	}
 	s.expiry, s.detachedAt = c.ExpiryS, m.now.Clock+sleepMs
 	for _, want := range c.Subscriptions {
 		m.restoreSubscription(s, want)

@@ -2,53 +2,36 @@ package shard
 
 import (
 	"slices"
-	"strconv"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
-	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A connector has a durable session that never expires, with a reserved name and a ConnectorState. Only a
-// ConnectorCommand creates or ends it. The messages that its target has rejected are in the queue of a second
-// session, which nobody opens. cmd/shoal/internal/connector/DESIGN.md has the reasons.
+// A connector has a durable session that never expires, with a reserved name. Only a ConnectorCommand creates or ends it. This
+// file has what concerns that session, and package connector the rest.
 
-// connector returns the state of the connector that has this session. It returns nil if s is nil or belongs to a client.
-func (s *session) connector() *shoalpb.ConnectorState {
+// connector returns the connector that has this session. It returns nil if s is nil or belongs to a client.
+func (s *session) connector() *connector.Connector {
 	if s == nil || s.extra == nil {
 		return nil
 	}
 	return s.extra.connector
 }
 
-// excludes reports whether s belongs to a connector that leaves out a topic.
-func (s *session) excludes(name string) bool {
-	for _, filter := range s.connector().GetExcluded() {
-		if topic.MatchOne(filter, name) {
-			return true
-		}
-	}
-	return false
-}
+// holdsTail is backlog.Handle.HoldsTail.
+func (s *session) holdsTail() bool { return s.connector().HoldsTail(s.readers()) }
 
-// noteWritten must be called for each entry that is acknowledged. The caller has touched s.
-func (s *session) noteWritten(seq uint64) {
-	if c := s.connector(); c != nil {
-		c.Written = max(c.Written, seq)
+// leaveOut reports whether an outage keeps a message from s, and counts it.
+func (m *machine) leaveOut(s *session, message *shoalpb.Message) (isLeftOut bool) {
+	if isLeftOut = s.connector().LeavesOut(message); isLeftOut {
+		m.touch(s)
+		s.connector().NoteLeftOut()
 	}
-}
-
-// restoreConnector gives a session its state from a backup, if c is not nil. The target may have later entries than
-// the backup, whose numbers will be used again, so the incarnation ends.
-func (s *session) restoreConnector(c *shoalpb.ConnectorState) {
-	if c != nil {
-		s.ensureExtra().connector = &shoalpb.ConnectorState{
-			Definition: c.Definition, Paused: c.Paused, SetAside: c.SetAside, RemoteFilters: c.RemoteFilters, Notes: c.Notes, Excluded: c.Excluded,
-			FirstCluster: c.FirstCluster,
-		}
-	}
+	return isLeftOut
 }
 
 // receiverOf returns the session that gets a Live, nil if there is none.
@@ -101,8 +84,9 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 	if c.Action == shoalpb.ConnectorCommand_ACTION_CREATE {
 		if state == nil {
 			s = m.createReserved(c.Client, c.Payer, c.Limits)
-			s.ensureExtra().connector = &shoalpb.ConnectorState{}
-			m.defineConnector(s, c)
+			s.ensureExtra().connector = connector.New()
+			s.connector().Apply(c)
+			m.setSource(s, c)
 		}
 		return routeAnswer(s)
 	}
@@ -113,111 +97,60 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		return notOwner()
 	}
 	m.touch(s)
+	state.Apply(c)
 	switch c.Action {
-	case shoalpb.ConnectorCommand_ACTION_PAUSE:
-		state.Paused = true
-	case shoalpb.ConnectorCommand_ACTION_RESUME:
-		state.Paused, state.Alarm = false, ""
 	case shoalpb.ConnectorCommand_ACTION_REMOVE:
-		m.endReserved(m.sessions.byClient[state.SetAside])
+		m.endReserved(m.sessions.byClient[state.DeadLetters()])
 		m.endReserved(s)
 	case shoalpb.ConnectorCommand_ACTION_RETRY, shoalpb.ConnectorCommand_ACTION_DISCARD:
-		if c.Incarnation != state.Incarnation {
+		if c.Incarnation != state.Incarnation() {
 			return notOwner()
 		}
 		return m.takeBack(s, c)
 	case shoalpb.ConnectorCommand_ACTION_DEFINE:
-		m.defineConnector(s, c)
+		m.setSource(s, c)
 		return routeAnswer(s)
 	case shoalpb.ConnectorCommand_ACTION_END_OVERLAP:
-		m.endOverlap(s, c.Former)
+		state.EndOverlap(&s.extra.readers, c.Former)
 	case shoalpb.ConnectorCommand_ACTION_RESERVE:
 		m.queues.SetReserved(m.handle(s), c.Limits.GetReserved())
 		m.noteRoomMoved()
-	case shoalpb.ConnectorCommand_ACTION_RENEW:
-		state.Incarnation, state.Written = c.Incarnation, 0
-	case shoalpb.ConnectorCommand_ACTION_ALARM:
-		state.Alarm, state.Written = c.Alarm, c.Written
 	case shoalpb.ConnectorCommand_ACTION_SET_ASIDE:
 		return m.setAside(s, c.Entries)
-	case shoalpb.ConnectorCommand_ACTION_CLAIM:
-		state.Claimed = max(state.Claimed, c.Claimed)
-	case shoalpb.ConnectorCommand_ACTION_NOTE:
-		state.Notes = mergeNotes(state.Notes, c.Notes)
 	case shoalpb.ConnectorCommand_ACTION_START_OVER:
 		m.startOver(s, c.Filters)
 	case shoalpb.ConnectorCommand_ACTION_OUTAGE:
-		state.Outage = c.Outage
 		m.queues.Advance(m.handle(s), 0)
-	case shoalpb.ConnectorCommand_ACTION_NOTE_REMOTE:
-		state.RemoteFilters, state.RemoteIncarnation = c.Filters, c.Incarnation
 	}
 	return nil
 }
 
-// routeAnswer returns the route change after which all subscriptions of s are visible.
-func routeAnswer(s *session) *shoalpb.Answer {
-	a := &shoalpb.SubscribeAnswer{}
-	for _, sub := range s.subs {
-		a.Route = max(a.Route, sub.filter.route)
-	}
-	return &shoalpb.Answer{Subscribe: a}
-}
-
-// createReserved creates a detached session that never expires. The limits for clients do not apply. A client of an
-// older version may have a session with that name: it ends.
-func (m *machine) createReserved(client string, payer uint64, limits *shoalpb.QueueLimits) *session {
-	m.endReserved(m.sessions.byClient[client])
-	s := m.sessions.byClient[client] // it stays while that client's Will is on its way
-	if s == nil {
-		s = m.createSession(client, payer)
-	}
-	m.touch(s)
-	m.setPayer(s, payer)
-	m.setDurable(s, true)
-	s.expiry, s.detachedAt = neverExpires, m.now.Clock
-	m.queues.SetLimits(m.handle(s), limits)
-	return s
-}
-
-// endReserved ends a session with a reserved name, if s is not nil. It does not wait for former owners to drain: their end
-// would reset the session while a backup is filling it.
-func (m *machine) endReserved(s *session) {
-	if s == nil {
+// setSource gives a connector the subscriptions or the reader of a definition. The caller has touched s.
+func (m *machine) setSource(s *session, c *shoalpb.ConnectorCommand) {
+	var reader *shoalpb.Subscription
+	m.changeReaders(s, func(rs *history.Readers) { reader = s.connector().SetSource(rs, c, s.queue.TailLen() > 0, m.now.Clock) })
+	if reader == nil {
+		m.replaceSubscriptions(s, c.Filters, &shoalpb.Subscription{Qos: 1 + uint32(boolToInt(c.Bridge)), NoLocal: c.Bridge, RetainHandling: 2})
 		return
 	}
-	m.touch(s)
-	m.supersedeBid(s)
-	m.supersedeOwner(s)
-	m.endSession(s, endedByOperator)
-	m.scheduleDeadline(s)
-	if s.hasFormer() {
-		m.removeFormer(s, func(former) bool { return true })
-	} else {
-		m.endIfUnused(s)
-	}
+	m.replaceSubscriptions(s, nil, nil)
+	m.setReader(s, reader)
 }
 
-// defineConnector sets the definition and the subscriptions. The caller has touched s.
-func (m *machine) defineConnector(s *session, c *shoalpb.ConnectorCommand) {
-	state := s.connector()
-	if state.Incarnation == 0 {
-		state.Incarnation = c.Incarnation
+// rewindConnector replaces a rewind that is under way.
+func (m *machine) rewindConnector(s *session, times *shoalpb.HistoryCursor) *shoalpb.Answer {
+	again := connector.Rewind(s.readers(), times)
+	if again == nil {
+		return refuse(shoalpb.Code_CODE_UNKNOWN_ID)
 	}
-	if state.Definition != c.Definition { // another target has another position, and other rules may drop less
-		state.Definition, state.Written, state.Outage = c.Definition, 0, nil
-	}
-	if state.Excluded = c.Excluded; !c.KeepNotes {
-		state.Notes = nil
-	}
-	m.setSource(s, c)
+	m.removeReader(s, again.Filter)
+	m.setReader(s, again)
+	return nil
 }
 
 // startOver adapts the session of a bridge to a new session at the other broker, and queues the retained messages of
 // filters. The caller has touched s.
 func (m *machine) startOver(s *session, filters []string) {
-	state := s.connector()
-	state.RemoteFilters, state.RemoteIncarnation = nil, state.Incarnation
 	for _, r := range slices.Clone(s.extra.exchanges) {
 		m.endExchange(r)
 	}
@@ -225,16 +158,6 @@ func (m *machine) startOver(s *session, filters []string) {
 	for _, filter := range filters {
 		if i, ok := s.subs.find(filter); ok {
 			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
-		}
-	}
-}
-
-// nameInSlot returns the first name with the slot of s that consists of prefix and a number, and that is free. Sessions
-// of one slot always move together.
-func (m *machine) nameInSlot(s *session, prefix string, isFree func(string) bool) string {
-	for n, slot := 1, m.cfg.SlotOf(s.client); ; n++ {
-		if name := prefix + strconv.Itoa(n); m.cfg.SlotOf(name) == slot && isFree(name) {
-			return name
 		}
 	}
 }
@@ -258,7 +181,7 @@ func (m *machine) forgetIncarnations() {
 	m.eachReserved(func(s *session) {
 		if c := s.connector(); c != nil {
 			m.touch(s)
-			c.Incarnation, c.Written = 0, 0
+			c.ForgetIncarnation()
 		}
 	})
 }
@@ -287,17 +210,17 @@ func (m *machine) replaceConnector(client string) {
 	if !m.rules.Connectors || reservedFor(client) != backlog.Connector || !m.isFromBeforeLoad(s) {
 		return
 	}
-	if rejects := m.sessions.byClient[s.connector().GetSetAside()]; m.isFromBeforeLoad(rejects) {
-		m.endReserved(rejects)
+	if dead := m.sessions.byClient[s.connector().DeadLetters()]; m.isFromBeforeLoad(dead) {
+		m.endReserved(dead)
 	}
 	m.touch(s)
 	m.removeReaders(s) // they have lost nothing
 	m.endReserved(s)
 	// The backup's session may be that of an older version's client, which a connector that stays must not take for its own.
 	owner := m.sessions.byClient[connectorOf(client)]
-	if m.isFromBeforeLoad(owner) && owner.connector().GetSetAside() == client {
+	if m.isFromBeforeLoad(owner) && owner.connector().DeadLetters() == client {
 		m.touch(owner)
-		owner.connector().SetAside = ""
+		owner.connector().SetDeadLetters("")
 	}
 }
 
@@ -309,14 +232,19 @@ func (m *machine) Connectors(now uint64) (list []*shoalpb.ConnectorInfo) {
 			return
 		}
 		i := &shoalpb.ConnectorInfo{
-			Session: m.Session(&shoalpb.SessionsRequest{Prefix: s.client, Subscriptions: true}, now), State: withoutNotes(s.connector()),
+			Session: m.Session(&shoalpb.SessionsRequest{Prefix: s.client, Subscriptions: true}, now), State: s.connector().Describe(),
 			FirstSeq: s.queue.First(), OldestMs: s.queue.OldestMs(now),
 		}
-		if rejects := m.sessions.byClient[i.State.SetAside]; rejects != nil {
-			i.SetAside, i.LastSetAside = uint64(rejects.queue.Len()-rejects.queue.Removed()), rejects.queue.LastSetAside()
-			i.SetAsideDropped = rejects.dropped()
+		if dead := m.sessions.byClient[i.State.SetAside]; dead != nil {
+			i.SetAside, i.LastSetAside = uint64(dead.queue.Len()-dead.queue.Removed()), dead.queue.LastSetAside()
+			i.SetAsideDropped = dead.dropped()
 		}
 		list = append(list, i)
 	})
 	return list
+}
+
+// ConnectorNotes returns the notes of a connector, which Connectors leaves out. They are read only.
+func (m *machine) ConnectorNotes(client string) []*shoalpb.ConnectorNote {
+	return m.sessions.byClient[client].connector().Notes()
 }

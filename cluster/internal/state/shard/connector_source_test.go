@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
+	names "github.com/shoalmq/shoal/broker/history"
 	"github.com/shoalmq/shoal/broker/topic"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -48,17 +49,37 @@ func (f *sourceFixture) change(c *shoalpb.ConnectorCommand, reader *shoalpb.Subs
 	f.do(&shoalpb.Command{Connector: c})
 }
 
+// presentReader returns the reader of the definition, or nil.
+func (f *sourceFixture) presentReader() *shoalpb.Subscription {
+	for _, r := range f.session().readers().All() {
+		if !names.IsFormer(r.Filter) {
+			return r
+		}
+	}
+	return nil
+}
+
+// overlapping returns the former reader that has no end yet, or nil.
+func (f *sourceFixture) overlapping() *shoalpb.Subscription {
+	for _, r := range f.session().readers().All() {
+		if names.IsFormer(r.Filter) && r.History.End == nil {
+			return r
+		}
+	}
+	return nil
+}
+
 // edit defines the connector. Without a history it has subscriptions.
 func (f *sourceFixture) edit(history, filter string, excluded ...string) {
 	c := &shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_DEFINE, Filters: []string{filter}, Excluded: excluded}
 	if history != "" {
 		c.History = &shoalpb.HistoryCursor{Name: history}
 	}
-	f.change(c, f.session().presentReader())
+	f.change(c, f.presentReader())
 }
 
 func (f *sourceFixture) endOverlap() {
-	f.change(&shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_END_OVERLAP}, f.session().overlapping())
+	f.change(&shoalpb.ConnectorCommand{Action: shoalpb.ConnectorCommand_ACTION_END_OVERLAP}, f.overlapping())
 }
 
 // work proposes refills and a page for each reader that may have one, and then takes some messages.
@@ -100,7 +121,7 @@ func TestEditsApplyToNewMessages(t *testing.T) {
 		publish := func() {
 			name := topics[draw(2, "topic")]
 			selected := topic.MatchOne(filter, name) && !slices.Contains(excluded, name)
-			if r := f.session().overlapping(); r != nil {
+			if r := f.overlapping(); r != nil {
 				selected = selected || topic.MatchOne(r.History.Filters[0], name) && !slices.Contains(r.History.Excluded, name)
 			}
 			for range 1 + draw(6, "count") {
@@ -126,7 +147,7 @@ func TestEditsApplyToNewMessages(t *testing.T) {
 				f.leave(f.owner)
 				f.open()
 			default:
-				history := f.session().presentReader().GetHistory().GetName()
+				history := f.presentReader().GetHistory().GetName()
 				switch draw(3, "source") {
 				case 0:
 					history = ""
@@ -135,7 +156,7 @@ func TestEditsApplyToNewMessages(t *testing.T) {
 					f.do(historyCommand(shoalpb.HistoryCommand_ACTION_ADD, definition(history, 0, 1<<20, "#")))
 				}
 				filter, excluded = []string{"#", "a", "b"}[draw(3, "filter")], topics[:draw(2, "excluded")]
-				if f.edit(history, filter, excluded...); f.session().overlapping() != nil {
+				if f.edit(history, filter, excluded...); f.overlapping() != nil {
 					publish()
 					f.restart()
 					receive(f.work(3, 3))
@@ -147,8 +168,9 @@ func TestEditsApplyToNewMessages(t *testing.T) {
 		if receive(f.finish()); fmt.Sprint(got) != fmt.Sprint(want) {
 			rt.Fatalf("it writes %v, want %v", got, want)
 		}
-		if s := f.session(); s.readers().Len() > 1 || s.holdsTail() || s.connector().Overlap != nil {
-			rt.Fatalf("%v and %v are left", s.readers(), s.connector().Overlap)
+		s, row := f.session(), &shoalpb.SessionRow{}
+		if s.connector().Record(row); s.readers().Len() > 1 || s.holdsTail() || row.Connector.Overlap != nil {
+			rt.Fatalf("%v and %v are left", s.readers().All(), row.Connector.Overlap)
 		}
 	})
 }

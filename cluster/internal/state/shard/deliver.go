@@ -104,7 +104,9 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 		m.uncacheReplaced(message)
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
 		if copies = m.storeInHistories(message, copies); m.sessions.connectorRows > 0 {
-			copies = slices.DeleteFunc(copies, func(f match) bool { return f.session.excludes(message.Topic) || m.leaveOut(f.session, message) })
+			copies = slices.DeleteFunc(copies, func(f match) bool {
+				return f.session.connector().Excludes(message.Topic) || m.leaveOut(f.session, message)
+			})
 		}
 		stored, stamped := m.forConnectors(b, message, copies)
 		rejected = m.deliverCopies(stored, stamped, copies)
@@ -232,7 +234,10 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		m.deliverQoS0(f, b, message)
 		return false
 	}
-	m.noteOverlap(f.session, message)
+	if c := f.session.connector(); c.IsOverlapping(f.session.readers()) {
+		m.touch(f.session)
+		c.NoteQueued(message, m.now.Clock)
+	}
 	live := !f.from.IsShared() && message.Retain
 	if live {
 		m.noteLatest(f.session, message)
@@ -324,7 +329,7 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 	}
 	for i := range found {
 		if s := found[i].session; s.connector() != nil || s.history() != nil {
-			if !s.excludes(message.Topic) && !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
+			if !s.connector().Excludes(message.Topic) && !yield(Volatile{Client: s.client, Message: message, Connector: true}) {
 				return missed
 			}
 			continue

@@ -31,7 +31,7 @@ func (m *machine) Readers(client string) (list []Reader) {
 	}
 	messages, bytes, low := m.queues.ReaderRoom(m.handle(s))
 	for i, sub := range s.readers().All() {
-		list = append(list, Reader{Subscription: sub, Messages: messages * boolToInt(low && s.hasTurn(i)), Bytes: bytes, IsConnector: s.connector() != nil, Client: client})
+		list = append(list, Reader{Subscription: sub, Messages: messages * boolToInt(low && s.connector().HasTurn(s.readers(), i)), Bytes: bytes, IsConnector: s.connector() != nil, Client: client})
 	}
 	if s.runsHistoryReplay() { // it waits for a client that has just unsubscribed from everything
 		messages, bytes, low = m.queues.ReplayRoom(m.handle(s))

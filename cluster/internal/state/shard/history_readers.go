@@ -103,7 +103,7 @@ func (m *machine) removeReaders(s *session) {
 // abandonReaders must be called before a session ends against the will of its client.
 func (m *machine) abandonReaders(s *session) {
 	for _, r := range s.readers().All() {
-		if !s.isRewind(r) {
+		if !s.connector().IsRewind(r) {
 			m.histories.Abandon(&shoalpb.AbandonedReader{Client: s.client, Subscription: r, ByOperator: m.isDeleting, IsConnector: s.connector() != nil})
 		}
 	}
@@ -154,7 +154,7 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 		from = &queue.Origin{IDs: []uint32{r.Identifier}}
 	}
 	next, done := m.takePage(s, c, func(message *shoalpb.Message) (entries, bytes int) {
-		if s.takeOverlap(message) {
+		if s.connector().TakeOverlap(message) {
 			return 1, 0
 		}
 		m.forceEntry(s, backlog.Entry{Message: message, From: from, Flag: queue.Flag(r.Qos), HeadOnly: true})
@@ -164,9 +164,7 @@ func (m *machine) applyHistoryPage(c *shoalpb.HistoryPage) {
 	if s.extra.readers.Move(c.Filter, next); done {
 		m.removeReader(s, c.Filter)
 	}
-	if state := s.connector(); state != nil && !s.holdsTail() {
-		state.Overlap = nil
-	}
+	s.connector().NotePage(s.readers())
 }
 
 // takePage offers the messages of a page to take, which returns how much room each has used, until s has no more. It returns the

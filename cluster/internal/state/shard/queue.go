@@ -20,7 +20,7 @@ func (m *machine) handle(s *session) backlog.Handle {
 	return backlog.Handle{
 		Queue: &s.queue, Row: s, Shares: &s.subs, Dropped: s.dropped(), DetachedAt: s.detachedAt, Role: m.roleOf(s),
 		Durable: s.durable, Attached: s.attached(), HasBid: s.pendingBid() != nil, HoldsTail: s.holdsTail(), HasLight: m.rules.LightQoS0,
-		DefaultIsAuto: m.limits.AutoPolicy, IsOffline: s.isOffline(),
+		DefaultIsAuto: m.limits.AutoPolicy, IsOffline: s.connector().IsOffline(),
 	}
 }
 

@@ -22,7 +22,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		if r := h.FindSent(seq); r != nil {
 			hasValue = hasValue || r.Flag&queue.Value != 0
 			m.queues.Finish(h, seq, backlog.Acked)
-			s.noteWritten(seq)
+			s.connector().NoteWritten(seq)
 		}
 	}
 	acked := had - h.Len()

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
@@ -77,9 +78,9 @@ type extra struct {
 	restoredSeq uint64     // see noteRestored and applyGiveUp
 	values      uint64     // the retained messages that the owner was sent with QoS 0
 
-	connector *shoalpb.ConnectorState // nil for a client's session
-	history   *history.History        // nil unless it is that of a history
-	readers   history.Readers         // its subscriptions to histories
+	connector *connector.Connector // nil for a client's session
+	history   *history.History     // nil unless it is that of a history
+	readers   history.Readers      // its subscriptions to histories
 	// historyReplay is the latest one, or nil. It is immutable: a change replaces it.
 	historyReplay *shoalpb.HistoryReplay
 }

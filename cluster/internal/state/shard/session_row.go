@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -48,7 +49,8 @@ func (s *session) record(enc statefile.Encoder, whole bool) *shoalpb.SessionRow 
 
 func (x *extra) record(row *shoalpb.SessionRow) {
 	row.Will, row.WillConn, row.RestoredSeq, row.Values = x.will, x.willConn, x.restoredSeq, x.values
-	row.Dropped, row.Connector = x.dropped, x.connector
+	row.Dropped = x.dropped
+	x.connector.Record(row)
 	x.history.Record(row)
 	row.Subscriptions, row.HistoryReplay = append(row.Subscriptions, x.readers.All()...), x.historyReplay
 	if b := x.bid; b != nil {
@@ -110,7 +112,7 @@ func (r *restorer) sessionRow(k, v []byte) error {
 // extra restores the parts of the state that few sessions have.
 func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	m, x := r.m, s.ensureExtra()
-	x.connector, x.historyReplay = row.Connector, row.HistoryReplay
+	x.connector, x.historyReplay = connector.Restore(row.Connector), row.HistoryReplay
 	m.setWill(s, row.Will)
 	x.willConn, x.dropped, x.restoredSeq, x.values = row.WillConn, row.Dropped, row.RestoredSeq, row.Values
 	for _, o := range row.Former {

@@ -164,10 +164,7 @@ func (m *machine) StoppingClients() (clients []string) {
 
 // fillingRules returns shoalpb.Stop.Rules for s.
 func (m *machine) fillingRules(s *session) (rules []*shoalpb.ReceiveRule) {
-	for _, filter := range s.connector().GetExcluded() {
-		rules = append(rules, &shoalpb.ReceiveRule{Filter: filter})
-	}
-	rules = append(rules, s.outageRules()...)
+	rules = s.connector().StopRules()
 	if m.queues.KnowsRules(&s.queue) {
 		rules = append(rules, s.queue.ReceiveRules()...)
 	}
@@ -262,7 +259,7 @@ func (m *machine) lacksRoom(c *shoalpb.Append) bool {
 	defer m.matcher.clear()
 	return slices.ContainsFunc(m.matcher.match(&m.filters.plain, c.Message, false), func(f match) bool {
 		s := f.session
-		return f.qos > 0 && isFull(s) && !s.excludes(c.Message.Topic) && !s.leavesOut(c.Message) && (!m.queues.KnowsRules(&s.queue) || !s.queue.IsDenied(c.Message, f.from))
+		return f.qos > 0 && isFull(s) && !s.connector().Excludes(c.Message.Topic) && !s.connector().LeavesOut(c.Message) && (!m.queues.KnowsRules(&s.queue) || !s.queue.IsDenied(c.Message, f.from))
 	})
 }
 

@@ -1,4 +1,4 @@
-package shard
+package connector
 
 import (
 	"encoding/binary"
@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	names "github.com/shoalmq/shoal/broker/history"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -36,37 +37,47 @@ func hashOfCopy(m *shoalpb.Message) uint64 {
 	return h.Sum64() &^ copyTime
 }
 
-// overlapping returns the former reader of s that has no end yet, or nil.
-func (s *session) overlapping() *shoalpb.Subscription {
-	if list := s.readers().All(); s.holdsTail() && list[len(list)-1].History.End == nil {
+// overlapping returns the former reader that has no end yet, or nil.
+func (c *Connector) overlapping(rs history.Readers) *shoalpb.Subscription {
+	if list := rs.All(); c.HoldsTail(rs) && list[len(list)-1].History.End == nil {
 		return list[len(list)-1]
 	}
 	return nil
 }
 
-// noteOverlap must be called for each message that subscriptions bring.
-func (m *machine) noteOverlap(s *session, message *shoalpb.Message) {
-	o := s.connector().GetOverlap()
-	if o == nil || s.overlapping() == nil || len(o.Copies) >= maxOverlapCopies {
-		return
-	}
-	m.touch(s)
-	ticks := (max(m.now.Clock, o.BeginAt) - o.BeginAt) / copyTickMs
+// IsOverlapping reports whether NoteQueued has to learn of the next message that subscriptions bring. c may be nil.
+func (c *Connector) IsOverlapping(rs history.Readers) bool {
+	o := c.stateOrNil().GetOverlap()
+	return o != nil && c.overlapping(rs) != nil && len(o.Copies) < maxOverlapCopies
+}
+
+// NoteQueued records such a message.
+func (c *Connector) NoteQueued(message *shoalpb.Message, now uint64) {
+	o := c.state.Overlap
+	ticks := (max(now, o.BeginAt) - o.BeginAt) / copyTickMs
 	o.Copies = append(o.Copies, hashOfCopy(message)|min(ticks, copyTime))
 }
 
-// endOverlap gives the former reader its end. The caller has touched s.
-func (m *machine) endOverlap(s *session, mark *shoalpb.HistoryMark) {
-	if s.overlapping() == nil {
+// EndOverlap gives the former reader its end.
+func (c *Connector) EndOverlap(rs *history.Readers, mark *shoalpb.HistoryMark) {
+	r := c.overlapping(*rs)
+	if r == nil {
 		return
 	}
-	c := proto.CloneOf(s.overlapping().History)
-	if c.End = new(uint64(math.MaxUint64)); mark.GetId() != 0 && mark.Id == c.Id {
-		c.End = new(mark.End)
+	cursor := proto.CloneOf(r.History)
+	if cursor.End = new(uint64(math.MaxUint64)); mark.GetId() != 0 && mark.Id == cursor.Id {
+		cursor.End = new(mark.End)
 	}
-	s.extra.readers.Move(s.overlapping().Filter, c)
-	if o := s.connector().Overlap; o != nil {
+	rs.Move(r.Filter, cursor)
+	if o := c.state.Overlap; o != nil {
 		o.Copies = unambiguous(o.Copies)
+	}
+}
+
+// NotePage must follow each page of a reader. c may be nil.
+func (c *Connector) NotePage(rs history.Readers) {
+	if c != nil && !c.HoldsTail(rs) {
+		c.state.Overlap = nil
 	}
 }
 
@@ -82,10 +93,9 @@ func unambiguous(copies []uint64) (list []uint64) {
 	return list
 }
 
-// takeOverlap reports whether the subscriptions of s have queued a message of a page. Each copy stands for one message. The
-// caller has touched s.
-func (s *session) takeOverlap(message *shoalpb.Message) bool {
-	o := s.connector().GetOverlap()
+// TakeOverlap reports whether the subscriptions have queued a message of a page. Each copy stands for one message. c may be nil.
+func (c *Connector) TakeOverlap(message *shoalpb.Message) bool {
+	o := c.stateOrNil().GetOverlap()
 	if o == nil || message.History.Id != o.Begin.GetId() || message.History.Offset < o.Begin.GetEnd() {
 		return false
 	}

@@ -1,4 +1,4 @@
-package shard
+package connector
 
 import (
 	"slices"
@@ -10,7 +10,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// The notes of a connector can have megabytes; its owner bounds them. A list of notes is immutable, so readers share it.
+// The notes of a connector can have megabytes; its owner bounds them.
 
 // mergeNotes returns notes with changes. The last change of a key counts, and one without a value deletes.
 func mergeNotes(notes, changes []*shoalpb.ConnectorNote) []*shoalpb.ConnectorNote {
@@ -21,10 +21,10 @@ func mergeNotes(notes, changes []*shoalpb.ConnectorNote) []*shoalpb.ConnectorNot
 	return slices.DeleteFunc(all, func(n *shoalpb.ConnectorNote) bool { return len(n.Value) == 0 })
 }
 
-// withoutNotes returns a copy of all other fields, except for the overlap, which is as large.
-func withoutNotes(state *shoalpb.ConnectorState) *shoalpb.ConnectorState {
+// Describe returns a copy of the state without the notes and the overlap, which is as large.
+func (c *Connector) Describe() *shoalpb.ConnectorState {
 	others := &shoalpb.ConnectorState{}
-	state.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
+	c.state.ProtoReflect().Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		if f.Name() != "notes" && f.Name() != "overlap" {
 			others.ProtoReflect().Set(f, v)
 		}
@@ -33,7 +33,5 @@ func withoutNotes(state *shoalpb.ConnectorState) *shoalpb.ConnectorState {
 	return proto.CloneOf(others)
 }
 
-// ConnectorNotes returns the notes of a connector, which Connectors leaves out. They are read only.
-func (m *machine) ConnectorNotes(client string) []*shoalpb.ConnectorNote {
-	return m.sessions.byClient[client].connector().GetNotes()
-}
+// Notes returns the notes of c, which may be nil. They are read only.
+func (c *Connector) Notes() []*shoalpb.ConnectorNote { return c.stateOrNil().GetNotes() }

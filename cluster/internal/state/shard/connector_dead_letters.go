@@ -6,8 +6,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file keeps the messages that the target of a connector has rejected. Operators know them by their numbers in the
-// queue.
+// This file keeps dead letters: the messages that the target of a connector has rejected. They are the queue of a second session,
+// which nobody opens. Operators know them by their numbers in that queue.
 
 // setAside moves entries that were sent from the queue of s to that of its rejected messages. The command brings the
 // messages, because those of the entries may have been evicted from memory. The caller has touched s.
@@ -16,8 +16,8 @@ import (
 // must lose nothing: then the command is refused.
 func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) *shoalpb.Answer {
 	removed := 0
-	if rejects := m.sessions.byClient[s.connector().SetAside]; rejects != nil {
-		if removed = rejects.queue.Removed(); s.queue.Blocks() && m.queues.SetAsideLimit(m.handle(s), m.handle(rejects), removed) != "" {
+	if dead := m.sessions.byClient[s.connector().DeadLetters()]; dead != nil {
+		if removed = dead.queue.Removed(); s.queue.Blocks() && m.queues.SetAsideLimit(m.handle(s), m.handle(dead), removed) != "" {
 			return refuse(shoalpb.Code_CODE_QUOTA)
 		}
 	}
@@ -28,47 +28,47 @@ func (m *machine) setAside(s *session, entries []*shoalpb.ConnectorEntry) *shoal
 			}
 			m.queues.Finish(m.handle(s), e.Seq, backlog.Acked)
 		}
-		rejects := m.rejectsOf(s)
-		if limit := m.queues.SetAsideLimit(m.handle(s), m.handle(rejects), removed); limit == "" || s.queue.Blocks() {
-			m.forceEntry(rejects, backlog.Entry{Message: e.Message, Flag: 1})
+		dead := m.deadLettersOf(s)
+		if limit := m.queues.SetAsideLimit(m.handle(s), m.handle(dead), removed); limit == "" || s.queue.Blocks() {
+			m.forceEntry(dead, backlog.Entry{Message: e.Message, Flag: 1})
 		} else {
-			m.queues.Refuse(m.handle(rejects), e.Message, limit)
+			m.queues.Refuse(m.handle(dead), e.Message, limit)
 		}
 	}
 	m.queues.Advance(m.handle(s), 0)
 	return nil
 }
 
-// rejectsOf returns the session with the rejected messages of s, and creates it if there is none. The caller has touched s.
-func (m *machine) rejectsOf(s *session) *session {
+// deadLettersOf returns the session with the rejected messages of s, and creates it if there is none. The caller has touched s.
+func (m *machine) deadLettersOf(s *session) *session {
 	state := s.connector()
 	// Before the name is chosen, because a client of an older version may have a session with that name.
-	if rejects := m.sessions.byClient[state.SetAside]; state.SetAside != "" && rejects != nil && rejects.durable {
-		return rejects
+	if dead := m.sessions.byClient[state.DeadLetters()]; state.DeadLetters() != "" && dead != nil && dead.durable {
+		return dead
 	}
-	if state.SetAside == "" {
-		state.SetAside = m.nameInSlot(s, s.client+"/set-aside-", func(string) bool { return true })
+	if state.DeadLetters() == "" {
+		state.SetDeadLetters(m.nameInSlot(s, s.client+"/set-aside-", func(string) bool { return true }))
 	}
-	return m.createReserved(state.SetAside, m.payerOf(s).User, backlog.SetAsideLimits())
+	return m.createReserved(state.DeadLetters(), m.payerOf(s).User, backlog.SetAsideLimits())
 }
 
 // takeBack finishes messages that were set aside. For ACTION_RETRY it queues them again, with new numbers, unless
 // they could push others off the disk.
 func (m *machine) takeBack(s *session, c *shoalpb.ConnectorCommand) *shoalpb.Answer {
-	rejects, retry := m.sessions.byClient[s.connector().SetAside], c.Action == shoalpb.ConnectorCommand_ACTION_RETRY
-	if rejects == nil {
+	dead, retry := m.sessions.byClient[s.connector().DeadLetters()], c.Action == shoalpb.ConnectorCommand_ACTION_RETRY
+	if dead == nil {
 		return nil
 	}
 	if retry && !m.queues.MayTakeBack(m.handle(s), c.SizeVT()) {
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
-	removed := m.queues.RemoveRecords(m.handle(rejects), c.Entries)
+	removed := m.queues.RemoveRecords(m.handle(dead), c.Entries)
 	for i, e := range c.Entries {
-		inHead := rejects.queue.Find(e.Seq) != nil
+		inHead := dead.queue.Find(e.Seq) != nil
 		if inHead && retry {
-			m.queues.Finish(m.handle(rejects), e.Seq, backlog.Acked)
+			m.queues.Finish(m.handle(dead), e.Seq, backlog.Acked)
 		} else if inHead {
-			m.queues.Lose(m.handle(rejects), e.Seq, loss.Discarded)
+			m.queues.Lose(m.handle(dead), e.Seq, loss.Discarded)
 		}
 		if retry && (inHead || removed[i]) { // it has just left another queue, and so needs no room
 			m.forceEntry(s, backlog.Entry{Message: e.Message, Flag: 1})
