@@ -99,7 +99,7 @@ func (rl *reliever) reportBehind(ctx context.Context, beat bool) {
 	}
 	rl.shard.replica.Read(func(m *Machine) {
 		if beat || rl.behind == nil {
-			rl.behind = maps.Collect(m.Behind)
+			rl.behind = maps.Collect(m.Shares().Behind)
 		}
 		m.MemberLoads(func(client string, load session.MemberLoad, shares func(func(string) bool)) {
 			lag := rl.lags[client]

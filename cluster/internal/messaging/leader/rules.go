@@ -39,7 +39,7 @@ func (l *Leads) FollowRules(ctx context.Context, group uint32) {
 func (r *rulesFollower) runFollow(ctx context.Context) {
 	for ctx.Err() == nil {
 		changed, hasBarred := r.shard.view.UsersChanged.Next(), false
-		if r.shard.replica.Read(func(m *Machine) { hasBarred = m.HasBarred() }); hasBarred {
+		if r.shard.replica.Read(func(m *Machine) { hasBarred = m.Shares().HasBarred() }); hasBarred {
 			r.follow(ctx, false)
 		}
 		select {

@@ -26,7 +26,7 @@ func (s *ledShard) takersOf(share string) *takers {
 	}
 	t := &takers{room: map[directory.Source]int{}}
 	s.replica.Read(func(m *Machine) {
-		if r := m.ShareRoute(share); r != nil {
+		if r := m.Shares().Route(share); r != nil {
 			all.Candidates = append(all.Candidates, directory.CandidateOf(own, r))
 		}
 		t.ShareTargets = all.Takers()

@@ -96,11 +96,7 @@ func (m *machine) Digest() [32]byte {
 	m.spools.Rows(d.add)
 	m.filters.each(func(f *filter) bool {
 		d.add([]byte(f.name))
-		if sh := m.filters.shares[f.name]; sh != nil {
-			d.add(sh.Row(enc))
-		} else {
-			d.add(f.Row(enc))
-		}
+		d.add(m.rowOf(f).Row(enc))
 		d.add([]byte{f.qos()})
 		return true
 	})

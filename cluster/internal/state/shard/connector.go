@@ -88,7 +88,7 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 			s.connector().Apply(c)
 			m.setSource(s, c)
 		}
-		return routeAnswer(s)
+		return m.routeAnswer(s)
 	}
 	if state != nil && c.Action == shoalpb.ConnectorCommand_ACTION_REWIND {
 		return m.rewindConnector(s, c.History)
@@ -109,7 +109,7 @@ func (m *machine) applyConnector(c *shoalpb.ConnectorCommand) *shoalpb.Answer {
 		return m.takeBack(s, c)
 	case shoalpb.ConnectorCommand_ACTION_DEFINE:
 		m.setSource(s, c)
-		return routeAnswer(s)
+		return m.routeAnswer(s)
 	case shoalpb.ConnectorCommand_ACTION_END_OVERLAP:
 		state.EndOverlap(&s.extra.readers, c.Former)
 	case shoalpb.ConnectorCommand_ACTION_RESERVE:

@@ -159,12 +159,12 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		p = proto.CloneOf(p)
 		p.Passed = nil
 	}
-	sub := m.takeTurn(p, qos, size)
-	if sub == nil {
+	sub, ok := m.shares.TakeTurn(p, qos, m.loads(size))
+	if !ok {
 		m.handleNoMember(b, message, p, qos)
 		return false
 	}
-	if sub.isBarred && !p.Only && !isLastResort && min(qos, sub.options.qos()) > 0 {
+	if !p.Only && !isLastResort && m.shares.IsBarred(p.Share, sub.session.client) && min(qos, sub.options.qos()) > 0 {
 		m.passFromBarred(b, message, sub)
 		return false
 	}
@@ -172,7 +172,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		m.seekKeeper(b, message, p)
 		return false
 	}
-	if from := m.current.batch.GetGroup(); p.Returnable && !p.Stored && from != 0 && m.isMemberFull(sub, size) {
+	if from := m.current.batch.GetGroup(); p.Returnable && !p.Stored && from != 0 && m.loadOf(sub.session, size).IsFull {
 		m.pushOutbox(&shoalpb.Target{Group: from}, outbox.Entry{Body: m.useBody(b, message), Picks: []*shoalpb.Pick{sharemove.Again(p)}})
 		return false
 	}
@@ -181,7 +181,7 @@ func (m *machine) deliverPick(b **body.Body, message *shoalpb.Message, p *shoalp
 		p = &shoalpb.Pick{Share: p.Share, Only: p.Only, Passed: []string{someTransient}, RulesEdit: p.RulesEdit}
 	}
 	if m.eff != nil && message != nil {
-		m.filters.noteTaker(p.Share, message.Topic, sub)
+		m.shares.NoteTaker(p.Share, message.Topic, &sub.session.client)
 	}
 	found := match{
 		session: sub.session, from: sub.originFor(p), qos: min(qos, sub.options.qos()), retain: retain && sub.options&optRetainAsPublished != 0,
@@ -344,8 +344,8 @@ func (m *machine) MatchVolatile(message *shoalpb.Message, picks []*shoalpb.Pick,
 		}
 	}
 	for _, p := range picks {
-		sub := m.chooseMember(m.filters.shares[p.Share], p, 0, 0).sub
-		if sub == nil {
+		sub, ok := m.shares.Choose(p, 0, m.loads(0))
+		if !ok {
 			missed = append(missed, p)
 			continue
 		}

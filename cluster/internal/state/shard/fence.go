@@ -97,7 +97,7 @@ func (m *machine) processesBelow(n *shoalpb.NodeBoot) (below []*process) {
 // entries for the process.
 func (m *machine) sweep() {
 	ended := m.endedEntries()
-	m.filters.beginSweep()
+	m.shares.BeginSweep()
 	for m.sweepLeft > 0 && m.endedEntries()-ended < deadlineEntries && len(m.processes.unswept) > 0 {
 		switch p := m.processes.unswept[0]; {
 		case p.swept < len(p.conns):
@@ -113,7 +113,7 @@ func (m *machine) sweep() {
 			m.processes.unswept = m.processes.unswept[1:]
 		}
 	}
-	m.filters.endSweep()
+	m.shares.EndSweep()
 }
 
 // fenceSession detaches the session from dead processes. A fenced connection stays a former

@@ -31,11 +31,11 @@ func (m *machine) followOrigin(n *shoalpb.NodeBoot) {
 	for m.dropDeadOutboxEntry(p) { // it comes back without its transient subscribers' messages
 	}
 	if m.processes.setFenced(p, n.Kept); n.Kept {
-		m.filters.beginSweep()
+		m.shares.BeginSweep()
 		for _, s := range slices.Clone(p.conns) {
 			m.endAllButOwner(s, p)
 		}
-		m.filters.endSweep()
+		m.shares.EndSweep()
 	}
 	m.setKept(p, n.Kept)
 }
@@ -57,13 +57,13 @@ func (m *machine) setKept(p *process, kept bool) {
 		return
 	}
 	p.kept = kept
-	m.filters.beginSweep()
+	m.shares.BeginSweep()
 	for _, s := range p.conns {
 		if s == nil || s.owner != p {
 			continue
 		}
 		m.touch(s)
-		m.filters.updateAttached(s)
+		m.updateSeats(s)
 		m.notifyOwnersChanged(s)
 		switch {
 		case kept:
@@ -76,7 +76,7 @@ func (m *machine) setKept(p *process, kept bool) {
 			m.notifyReady(s)
 		}
 	}
-	m.filters.endSweep()
+	m.shares.EndSweep()
 }
 
 // shortenWillDelay takes off the time for which the Will has waited during the grace.

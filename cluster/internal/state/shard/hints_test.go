@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/share"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	"github.com/shoalmq/shoal/cluster/test/recordtest"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -14,16 +15,18 @@ import (
 
 // hinted is what a leader has known before an entry.
 type hinted struct {
-	hints
-	conns  map[*session]uint64
-	queued map[*session]int
+	replayReady   map[*session]struct{}
+	stopping      map[string]struct{}
+	shareBacklogs map[*session]share.Unsent
+	conns         map[*session]uint64
+	queued        map[*session]int
 	// blocked has the clients of the stops.
 	blocked map[string]bool
 }
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
-		hints{maps.Clone(m.hints.replayReady), maps.Clone(m.hints.stopping), nil, nil, maps.Clone(m.hints.shareBacklogs), nil},
+		maps.Clone(m.hints.replayReady), maps.Clone(m.hints.stopping), maps.Collect(m.hints.shares.Unsent()),
 		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {
@@ -101,7 +104,7 @@ func checkStranded(m *Machine, s *session, before hinted, eff *Effects) string {
 		return ""
 	}
 	_, was := before.shareBacklogs[s]
-	shares, is := m.hints.shareBacklogs[s]
+	shares, is := maps.Collect(m.hints.shares.Unsent())[s]
 	is = is && (shares == nil || len(shares) > 0)       // a Relieve leaves an empty list for a member that is still connected
 	mayMove := m.rules.SafeMoves || s.subs.haveShared() // older formats move only the messages of members
 	if is && !was && mayMove && !eff.Stranded && (s.queue.Len() > before.queued[s] || before.conns[s] != 0) {

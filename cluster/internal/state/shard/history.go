@@ -46,7 +46,7 @@ func (m *machine) applyHistory(c *shoalpb.HistoryCommand) *shoalpb.Answer {
 	case m.histories.Change(h, c):
 		m.subscribeHistory(h)
 	}
-	return routeAnswer(sessionOf(h.Row()))
+	return m.routeAnswer(sessionOf(h.Row()))
 }
 
 // loadHistory adds a history of a backup. It replaces the empty one that a node has declared.

@@ -46,7 +46,7 @@ func (m *machine) takeOver(s *session, c *shoalpb.Open, owner *process, conn uin
 	if s.announced = m.limits.Presence && s.connector() == nil && !isOperatorDelete(c); s.announced {
 		m.recordStatus(s, &shoalpb.ClientStatus{Online: true, User: c.User, Address: c.Address})
 	}
-	m.filters.updateAttached(s)
+	m.updateSeats(s)
 	s.expiry = c.ExpiryS
 	m.setWill(s, c.Will)
 	m.queues.Attach(m.handle(s), c)
@@ -111,7 +111,7 @@ func (m *machine) detach(s *session, reason string) {
 		r.established = r.established || m.rules.LiveStaysLive
 	}
 	s.detachedAt = m.now.Clock
-	m.filters.updateAttached(s)
+	m.updateSeats(s)
 }
 
 // endIfUnused ends a detached session that does not outlive its connection, and removes its row if no

@@ -137,10 +137,6 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 // build that changes one must do so only from a new format of entries on. The packages
 // backlog, body, queue, outbox, quota and statefile have more of them.
 const (
-	// pickScan is how many members of a Shared Subscription are compared for one message,
-	// beginning with the next in turn. That takes about a microsecond.
-	pickScan = 64
-
 	// longFilter is the length in bytes up to which a Topic Filter is limited only by the
 	// number of a session's subscriptions: ten thousand such filters take a megabyte. The
 	// length of longer filters is counted; sessions without any need no counter.

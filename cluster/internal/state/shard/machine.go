@@ -11,6 +11,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/share"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/presence"
@@ -113,6 +114,7 @@ type machine struct {
 	file     *statefile.File
 	sessions sessionTable
 	filters  filterTable
+	shares   *share.Table[*subscription]
 	retained *retained.Store
 	cache    replayCache
 	queues   *backlog.Store
@@ -227,7 +229,7 @@ func New(c Config) *Machine {
 
 		file:     file,
 		sessions: newSessionTable(),
-		filters:  filterTable{shares: map[string]*share{}},
+		filters:  filterTable{shared: map[string]*filter{}},
 		cache:    newReplayCache(file, bodies),
 		pool:     queue.NewPool(file, bodies, c.segmentEntries, c.inlineEntries),
 		bodies:   bodies,
@@ -252,6 +254,7 @@ func New(c Config) *Machine {
 	}}
 	m.queues = backlog.NewStore(backlog.Config{Now: &m.now, Rules: &m.rules, File: file, Pool: m.pool, Bodies: bodies, Quotas: quotas, Spools: m.spools})
 	m.histories = history.NewTable(history.Config{Group: c.Group, Now: &m.now, Rules: &m.rules, File: file, Spools: m.spools, Disks: m.queues})
+	m.shares = share.NewTable[*subscription](&m.rules, file)
 	m.retained = retained.NewStore(retained.Config{Rules: &m.rules, File: file, Bodies: bodies, Quotas: quotas, SlotOf: c.SlotOf})
 	m.setFormat(logformat.FirstFormat)
 	m.setLimits(c.limits)
@@ -301,8 +304,7 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 	m.recent.Trim(m.now.Clock, m.resumedAt, m.cfg.RestoreBytes, (*session).isKept)
 	m.recordLosses()
 	m.updateHints()
-	m.sendChangedShares()
-	m.sendChangedBars()
+	m.sendShareRoutes(m.shares.TakeChanged()...)
 	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0
 	return results, nil
 }

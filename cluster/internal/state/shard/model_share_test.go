@@ -36,6 +36,13 @@ func (m *model) attend(s *modelSession) {
 	}
 }
 
+type memberCount struct {
+	qos                uint8
+	members, attached  int
+	behind, atMostOnce uint32
+	seats              topic.Seats
+}
+
 // seatsOf is what the directory has to know of a Shared Subscription.
 func (m *model) seatsOf(share string) (w memberCount) {
 	for _, s := range m.members(share, false) {

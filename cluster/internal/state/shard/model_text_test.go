@@ -7,6 +7,7 @@ import (
 	"sort"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -100,11 +101,11 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 		lines = append(lines, fmt.Sprintf("due %d %s of %s %d%s until %d", d.ID, message.Payload, d.Client, d.Conn, pickLine(d.Pick), d.Body.Until))
 	}
 	m.filters.each(func(f *filter) bool {
-		var turn modelShare
-		if sh := m.filters.shares[f.name]; sh != nil {
-			turn = modelShare{sh.turn, sh.behind}
+		row := &shoalpb.FilterRow{}
+		if err := statefile.Decode(m.rowOf(f).Row(statefile.Encoder{}), row); err != nil {
+			t.Fatal(err)
 		}
-		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f.name, f.qos(), f.route, turn))
+		lines = append(lines, fmt.Sprintf("filter %s q%d n%d %v", f.name, f.qos(), row.Route, modelShare{row.Turn, row.Behind}))
 		return true
 	})
 	m.outboxes.Targets(func(target *shoalpb.Target, _ int) bool {

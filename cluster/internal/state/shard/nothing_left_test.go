@@ -223,8 +223,8 @@ func (p *place) end() {
 		left := []int{
 			st.Sessions, st.Durable, st.Attached, st.Subscriptions, st.Shared, st.Filters, int(st.HeldBytes), st.Queued, st.Bodies, st.BodyBytes, st.MemoryBytes,
 			st.Retained, st.Replays, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
-			m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), len(m.hints.shareBacklogs), len(m.hints.replayReady), m.deadlines.Len(), m.pool.Used(),
-			len(m.retained.Slots()), len(m.filters.shares), m.retained.Memory(), m.filters.plain.Bytes(),
+			m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), m.hints.shares.Len(), len(m.hints.replayReady), m.deadlines.Len(), m.pool.Used(),
+			len(m.retained.Slots()), len(m.filters.shared), m.retained.Memory(), m.filters.plain.Bytes(),
 		}
 		if slices.ContainsFunc(left, func(n int) bool { return n != 0 }) {
 			p.t.Fatalf("something is left: %v %s\n%q", left, fmt.Sprintf("%+v", st), stateLines(p.t, m, nil))

@@ -348,7 +348,7 @@ func repeat(t *rapid.T, m *Machine, l logged) {
 			return // the others may have removed what it loads
 		case p.Relieve != nil, p.Page != nil, p.Dispatch != nil && m.due.Find(p.Dispatch.Due) != nil:
 			return // it was not there then
-		case p.Behind != nil && len(e.Proposals) > 1 && maps.Collect(m.Behind)[p.Behind.Share] != p.Behind.Members:
+		case p.Behind != nil && len(e.Proposals) > 1 && maps.Collect(m.Shares().Behind)[p.Behind.Share] != p.Behind.Members:
 			return // a later proposal has made the Shared Subscription, or changed its count
 		case p.Budget.GetReclaim() > 0:
 			return // it counts each time, so a leader never repeats it

@@ -2,6 +2,7 @@ package shard
 
 import (
 	"maps"
+	"slices"
 
 	"pgregory.net/rapid"
 
@@ -39,20 +40,19 @@ func recount(t *rapid.T, m *Machine) {
 	if m.due.Len() != due || m.bodies.Pinned() != len(pinned) {
 		t.Fatalf("due %d %d, pinned %d %d", m.due.Len(), due, m.bodies.Pinned(), len(pinned))
 	}
-	for s := range m.hints.shareBacklogs {
+	for s := range m.hints.shares.Unsent() {
 		if m.sessions.byClient[s.client] != s {
 			t.Fatalf("%s is stranded and gone", s.client)
 		}
 	}
-	for _, sh := range m.filters.shares {
-		attached := 0
-		for _, sub := range sh.subs {
-			if sub.session.isSeated() {
-				attached++
-			}
+	for name, f := range m.filters.shared {
+		seated := slices.DeleteFunc(slices.Clone(f.subs), func(sub *subscription) bool { return !sub.session.isSeated() })
+		slices.SortFunc(seated, func(a, b *subscription) int { return byClient(a.session, b.session) })
+		if connected := slices.Collect(m.shares.Connected(name)); !slices.Equal(connected, seated) || len(slices.Collect(m.shares.Members(name))) != len(f.subs) {
+			t.Fatalf("share %s: %d members are connected, and %d are listed", name, len(seated), len(connected))
 		}
-		if attached != len(sh.attached) || sh.detached != 0 || sh.sent != sh.count() {
-			t.Fatalf("share %s: attached %d %d left %d told %v", sh.name, attached, len(sh.attached), sh.detached, sh.sent)
+		if change := m.shares.Announce(name); change != nil {
+			t.Fatalf("the directory was not told of %v", change)
 		}
 	}
 	if n := len(retainedEntries(m)); n != m.retained.Len() {

@@ -367,7 +367,7 @@ func (m *machine) replayState(s *session, r *replay) Replay {
 	return Replay{
 		Client: s.client, ID: r.id, Filter: r.sub.filter.name, Group: group, After: r.after,
 		Messages: max(room, 0), Bytes: bytes, Force: force,
-		Route: r.sub.filter.route, Index: m.applied, Live: r.live.Len() > 0 || s.hasWaiting(),
+		Route: m.routeNumber(r.sub.filter), Index: m.applied, Live: r.live.Len() > 0 || s.hasWaiting(),
 	}
 }
 

@@ -206,9 +206,10 @@ func (m *machine) restoreFilter(k, v []byte) error {
 	if err != nil {
 		return err
 	}
-	m.filters.findOrAdd(name).route = row.Route
-	if sh := m.filters.shares[name]; sh != nil {
-		sh.turn, sh.behind = row.Turn, row.Behind
+	if f := m.filters.findOrAdd(name); isShared(name) {
+		m.shares.RestoreRow(f.name, row)
+	} else {
+		f.route = row.Route
 	}
 	return nil
 }
@@ -227,8 +228,7 @@ func (m *machine) restoreSubscriptions(s *session, rows []*shoalpb.Subscription)
 		if f == nil {
 			return fmt.Errorf("filter %q is missing: %w", row.Filter, statefile.ErrCorrupt)
 		}
-		s.subs[i] = f.add(s, optionsOf(row))
-		m.filters.addMember(s.subs[i])
+		s.subs[i] = m.addSubscriber(f, s, optionsOf(row))
 		s.subs[i].setIdentifier(row.Identifier)
 		m.countSubscription(s, row.Filter, 1)
 	}
@@ -242,12 +242,9 @@ func (m *machine) finishFilterRestore() (err error) {
 		if len(f.subs) == 0 {
 			err = fmt.Errorf("filter %q has no subscribers: %w", f.name, statefile.ErrCorrupt)
 		}
-		if sh := m.filters.shares[f.name]; sh != nil {
-			sh.findEntitled()
-			sh.sent = sh.count()
-		}
 		m.chargeFilter(f, false, nil)
 		return err == nil
 	})
+	m.shares.Restored()
 	return err
 }

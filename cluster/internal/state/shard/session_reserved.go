@@ -9,10 +9,10 @@ import (
 // This file has the sessions that Shoal keeps for itself: those of connectors, dead letters and leftover messages.
 
 // routeAnswer returns the route change after which all subscriptions of s are visible.
-func routeAnswer(s *session) *shoalpb.Answer {
+func (m *machine) routeAnswer(s *session) *shoalpb.Answer {
 	a := &shoalpb.SubscribeAnswer{}
 	for _, sub := range s.subs {
-		a.Route = max(a.Route, sub.filter.route)
+		a.Route = max(a.Route, m.routeNumber(sub.filter))
 	}
 	return &shoalpb.Answer{Subscribe: a}
 }

@@ -13,11 +13,11 @@ import (
 // message waits for the member that has QoS 1.
 func TestShareOfManyWithQoS0(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
-	const share = "$share/g/a"
-	for n := range 2*pickScan + 1 {
+	const share, others = "$share/g/a", 128 // more than one choice compares
+	for n := range others + 1 {
 		client := fmt.Sprintf("c%03d", n)
 		conn := f.open(client)
-		f.subscribe(client, conn, share, uint32(n/(2*pickScan)))
+		f.subscribe(client, conn, share, uint32(n/others))
 		f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conn, Drained: true}})
 	}
 	for range 3 {

@@ -5,6 +5,7 @@ import (
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/share"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -20,6 +21,33 @@ func (m *machine) memberLoad(s *session) mqtt.MemberLoad {
 	}
 }
 
+// updateShareBacklog must follow each change of s. It records whether other members could get some of its entries.
+func (m *machine) updateShareBacklog(s *session, x backlog.Touched) {
+	if x.Renewed {
+		m.hints.shares.ForgetUnsent(s)
+	}
+	if x.Renewed || x.Regrouped || m.hints.shares.HasScans() && s.queue.Len() == 0 {
+		m.scanShared(s)
+	}
+	if !x.Unknown && x.Share == "" || s.attached() && !m.rules.RelievesConnected || !s.durable {
+		return
+	}
+	load := m.memberLoad(s)
+	crowded := s.attached() && load.IsCrowded()
+	if (load.Waiting == 0 && !crowded || !m.mayHaveShared(s)) && m.roleOf(s) != backlog.Leftover {
+		return
+	}
+	if m.hints.shares.NoteUnsent(s, x); m.eff != nil && (crowded || !s.attached()) { // other members may catch up without help
+		m.eff.Stranded = true
+	}
+}
+
+func (m *machine) mayHaveShared(s *session) bool {
+	return s.subs.haveShared() || len(s.queue.TailShares()) > 0 || m.rules.SafeMoves && len(m.hints.shares.Left(s)) > 0
+}
+
+func (m *machine) scanShared(s *session) { m.hints.shares.Scan(s, m.handle(s), s.owner != nil) }
+
 // applyRelieve passes messages of a member to other members.
 func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	s := m.sessions.byClient[c.Client]
@@ -32,12 +60,12 @@ func (m *machine) applyRelieve(c *shoalpb.Relieve) {
 	}
 	if c.Sent {
 		m.redispatchSent(s, c.Share, int(c.Limit))
-		m.noteShareEntries(s)
+		m.scanShared(s)
 		return
 	}
 	if left, all := m.redispatchUnsent(s, []string{c.Share}, int(c.Limit), c.Refused); all {
-		m.noteRelieved(s, c.Share, left)
-		m.noteShareEntries(s)
+		m.hints.shares.NoteRelieved(s, m.handle(s), c.Share, left)
+		m.scanShared(s)
 		m.queues.ReachIntoTail(m.handle(s), c.Share, int(c.Limit))
 	}
 }
@@ -62,7 +90,7 @@ type MemberBacklog struct {
 
 // MemberBacklogs visits the backlogs of members, in no order.
 func (m *machine) MemberBacklogs(yield func(MemberBacklog) bool) {
-	for s, shares := range m.hints.shareBacklogs {
+	for s, shares := range m.hints.shares.Unsent() {
 		if !m.backlogsOf(s, shares, yield) {
 			return
 		}
@@ -70,7 +98,7 @@ func (m *machine) MemberBacklogs(yield func(MemberBacklog) bool) {
 }
 
 // backlogsOf visits the backlogs of one session. It returns false if yield does.
-func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(MemberBacklog) bool) bool {
+func (m *machine) backlogsOf(s *session, shares share.Unsent, yield func(MemberBacklog) bool) bool {
 	if m.roleOf(s) == backlog.Leftover {
 		b, ok := m.leftoverBacklog(s)
 		return !ok || yield(b)
@@ -81,7 +109,7 @@ func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(Member
 	stops := func(share string, refused bool) bool {
 		_, isMember := s.subs.find(share)
 		return !yield(MemberBacklog{
-			Client: s.client, Share: share, Attached: s.attached(), Refused: refused, Waiting: s.queue.Unsent(), Left: !isMember, Barred: s.isBarredFrom(share),
+			Client: s.client, Share: share, Attached: s.attached(), Refused: refused, Waiting: s.queue.Unsent(), Left: !isMember, Barred: m.shares.IsBarred(share, s.client),
 		})
 	}
 	for share, fresh := range shares {
@@ -97,30 +125,21 @@ func (m *machine) backlogsOf(s *session, shares backlogShares, yield func(Member
 			return false
 		}
 	}
-	left := m.hints.shareEntries[s].left
+	left := m.hints.shares.Left(s)
 	if !m.rules.SafeMoves {
 		left = m.handle(s).LeftShares()
 	}
 	return !slices.ContainsFunc(left, func(share string) bool { return !s.subs.Has(share) && stops(share, false) })
 }
 
-// HeldMessages are messages of a Shared Subscription that a session may have been sent before it went offline.
-type HeldMessages struct {
-	Client, Share string
-	// QoS1 may go to other members, with Relieve.Sent. QoS2 never may ([MQTT-4.8.2-4]).
-	QoS1, QoS2 int
-}
+// HeldMessages are the results of HeldOffline.
+type HeldMessages = share.Held
 
 // HeldOffline visits, in no order, what sessions hold that have been offline for offlineHoldMs at the time now.
 func (m *machine) HeldOffline(now uint64, yield func(HeldMessages) bool) {
-	for s, entries := range m.hints.shareEntries {
-		if !m.rules.SafeMoves || s.owner != nil || s.pendingBid() != nil || now < s.detachedAt+offlineHoldMs {
-			continue
-		}
-		for _, h := range entries.held {
-			if !yield(h) {
-				return
-			}
+	for s, h := range m.hints.shares.Held {
+		if m.rules.SafeMoves && !s.mayHaveConnection() && now >= s.detachedAt+offlineHoldMs && !yield(h) {
+			return
 		}
 	}
 }
@@ -128,13 +147,13 @@ func (m *machine) HeldOffline(now uint64, yield func(HeldMessages) bool) {
 // MemberLoads visits the connected members that have had a backlog, in no order. shares visits the Shared Subscriptions
 // of the member that have QoS 1 or 2.
 func (m *machine) MemberLoads(yield func(client string, load mqtt.MemberLoad, shares func(func(string) bool))) {
-	for s := range m.hints.shareBacklogs {
+	for s := range m.hints.shares.Unsent() {
 		if !s.attached() {
 			continue
 		}
 		yield(s.client, m.memberLoad(s), func(yield func(string) bool) {
 			for _, sub := range s.subs.shared() {
-				if sub.options.qos() > 0 && !m.yields(sub) && !yield(sub.filter.name) {
+				if sub.options.qos() > 0 && !m.shares.Yields(sub.filter.name, s.client) && !yield(sub.filter.name) {
 					return
 				}
 			}

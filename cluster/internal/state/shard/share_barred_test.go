@@ -35,7 +35,7 @@ func TestBarredMemberAfterRestarts(t *testing.T) {
 			f.propose(&shoalpb.Proposal{RulesUpdate: &shoalpb.RulesUpdate{Version: uint64(i + 2), Queues: []*shoalpb.QueueRules{u}}})
 		}
 		for range 2 {
-			if r := f.m.ShareRoute(share); r.Behind > r.Attached != step.isBarred || r.Members != 2 {
+			if r := f.m.Shares().Route(share); r.Behind > r.Attached != step.isBarred || r.Members != 2 {
 				t.Errorf("step %d: the route is %v", i, r)
 			}
 			picks := []*shoalpb.Pick{{Share: share, Passed: step.passed}}

@@ -17,13 +17,9 @@ func BenchmarkChoose(b *testing.B) {
 				conn := f.open(client)
 				f.subscribe(client, conn, "$share/g/t", 1)
 			}
-			sh := f.m.filters.shares["$share/g/t"]
-			if sh == nil || len(sh.attached) != members {
-				b.Fatal("not all are members")
-			}
-			pick := &shoalpb.Pick{Share: sh.name}
+			pick := &shoalpb.Pick{Share: "$share/g/t"}
 			for b.Loop() {
-				if c := f.m.chooseMember(sh, pick, 1, 100); c.sub == nil {
+				if _, ok := f.m.shares.Choose(pick, 1, f.m.loads(100)); !ok {
 					b.Fatal("nobody")
 				}
 			}

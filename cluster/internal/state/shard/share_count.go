@@ -16,7 +16,7 @@ type CountPlace struct {
 // waits meanwhile. If more is set, call it again with next. isAvailable says that another member could get the messages, as
 // redispatchEntry decides. That is assumed of a tail, which drops its expired messages as soon as a member asks for them.
 func (m *machine) CountShares(from CountPlace, now uint64, add func(share string, messages int, ageMs uint64, isAvailable bool)) (next CountPlace, more bool) {
-	if len(m.filters.shares)+len(m.hints.shareBacklogs) == 0 {
+	if len(m.filters.shared)+m.hints.shares.Len() == 0 {
 		return next, false
 	}
 	left := sharedScan

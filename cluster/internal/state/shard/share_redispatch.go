@@ -5,6 +5,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/share"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/sharemove"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -56,7 +57,7 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 		return false
 	}
 	b, p := r.Body, m.pickOfEntry(s, r)
-	if s.isBarredFrom(p.Share) { // without a home, offline members take it too. Those who refused it may have the right now
+	if m.shares.IsBarred(p.Share, s.client) { // without a home, offline members take it too. Those who refused it may have the right now
 		p.Passed, p.RulesEdit = nil, 0
 	} else if p.Stored && s.durable && m.roleOf(s) != backlog.Leftover { // a session that ends is not durable any more
 		p.Home = homeOf(s, r)
@@ -70,12 +71,12 @@ func (m *machine) redispatchEntry(s *session, seq uint64, r *queue.Ref) bool {
 // Subscriptions and were never sent. Entries that other members have passed on could come back, so they
 // stay unless refused is set. left has the Shared Subscriptions of the entries that stay; it is
 // complete only if all is set.
-func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refused bool) (left backlogShares, all bool) {
+func (m *machine) redispatchUnsent(s *session, shares []string, limit int, refused bool) (left share.Unsent, all bool) {
 	selected := make(map[string]bool, len(shares))
 	for _, share := range shares {
 		selected[share] = true
 	}
-	left, all = backlogShares{}, true
+	left, all = share.Unsent{}, true
 	for seq := s.queue.SentHi(); ; {
 		var r *queue.Ref
 		if seq, r = s.queue.Next(seq+1, true); r == nil {

@@ -24,7 +24,7 @@ func (m *machine) takesMoved(s *session, size int) bool {
 	if m.rules.MovesDropNothing {
 		return s.queue.Len() == 0 || m.queues.FitsOwnLimits(m.handle(s), 1, size)
 	}
-	return !m.queueLoad(s, size).full
+	return !m.loadOf(s, size).IsFull
 }
 
 // memberTakesMoved is takesMoved for any member. One that is offline must keep room for new messages.
@@ -32,7 +32,7 @@ func (m *machine) memberTakesMoved(s *session, size int) bool {
 	if s.attached() {
 		return m.takesMoved(s, size)
 	}
-	return !m.queueLoad(s, size).full && !m.memberLoad(s).HalfFull
+	return !m.loadOf(s, size).IsFull && !m.memberLoad(s).HalfFull
 }
 
 // seekKeeper makes a message due for the shard of its sharemove.Keeper.
@@ -69,7 +69,9 @@ func (m *machine) keep(b **body.Body, message *shoalpb.Message, p *shoalpb.Pick)
 	found.isMoved = m.rules.MovesDropNothing
 	if home != nil {
 		found.qos = uint8(home.Qos)
-		m.noteLeft(s, p.Share)
+		if !s.subs.Has(p.Share) {
+			m.hints.shares.NoteLeft(s, p.Share)
+		}
 	}
 	if m.deliverCopy(b, message, &found); home == nil && s.queue.Len() == 0 { // it has expired, or an older format has dropped it
 		m.endReserved(s)

@@ -215,7 +215,8 @@ func (l *stopList) add(s *session, stop *shoalpb.Stop) {
 
 // fills reports whether the publishers of a subscription have to stop if its queue is full.
 func (l *stopList) fills(sub *subscription, isOwn bool) bool {
-	return sub.options.qos() > 0 && !l.m.yields(sub) && (!isShared(sub.filter.name) || l.isShareStopped(sub.filter.name, isOwn))
+	name := sub.filter.name
+	return sub.options.qos() > 0 && (!isShared(name) || !l.m.shares.Yields(name, sub.session.client) && l.isShareStopped(name, isOwn))
 }
 
 // isShareStopped reports whether no member in this shard has room. With isOwn, a stop for its own user counts.
@@ -226,7 +227,7 @@ func (l *stopList) isShareStopped(name string, isOwn bool) bool {
 	}
 	isStopped, known := l.shares[key]
 	if !known {
-		isStopped = !slices.ContainsFunc(l.m.filters.shares[name].preferred().storing, func(sub *subscription) bool {
+		isStopped = !slices.ContainsFunc(slices.Collect(l.m.shares.Storing(name)), func(sub *subscription) bool {
 			limit, onlyOwn := l.m.stopOf(sub.session)
 			return limit == "" || onlyOwn && !isOwn
 		})
@@ -251,8 +252,8 @@ func (m *machine) lacksRoom(c *shoalpb.Append) bool {
 		return false
 	}
 	for _, p := range c.Picks {
-		sub := m.chooseMember(m.filters.shares[p.Share], p, uint8(c.Message.Qos), body.ContentBytes(c.Message)).sub
-		if sub != nil && sub.options.qos() > 0 && isFull(sub.session) {
+		sub, ok := m.shares.Choose(p, uint8(c.Message.Qos), m.loads(body.ContentBytes(c.Message)))
+		if ok && sub.options.qos() > 0 && isFull(sub.session) {
 			return true
 		}
 	}

@@ -1,13 +1,13 @@
 package shard
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"strings"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -52,7 +52,7 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		}
 		sub, existed := m.setSubscription(s, want)
 		a.Existed[i] = m.removeReader(s, want.Filter) || existed // its history has gone
-		a.Route = max(a.Route, sub.filter.route)
+		a.Route = max(a.Route, m.routeNumber(sub.filter))
 		if isShared(want.Filter) { // all of its topics are allowed, and it gets no retained messages (MQTT 5 §4.8.2)
 			continue
 		}
@@ -131,7 +131,9 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 	i, existed := s.subs.find(want.Filter)
 	if existed {
 		sub := s.subs[i]
-		m.filters.changeMember(sub, options)
+		if isShared(want.Filter) {
+			m.shares.SetQoS(want.Filter, s.client, options.qos())
+		}
 		m.changeFilter(sub.filter, func(f *filter) {
 			f.count(sub.options.qos(), ^uint32(0))
 			f.count(options.qos(), 1)
@@ -139,13 +141,21 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 		})
 	} else {
 		m.changeFilter(m.filters.findOrAdd(want.Filter), func(f *filter) {
-			s.subs = slices.Insert(s.subs, i, f.add(s, options))
-			m.filters.addMember(s.subs[i])
+			s.subs = slices.Insert(s.subs, i, m.addSubscriber(f, s, options))
 		})
 		m.countSubscription(s, want.Filter, 1)
 	}
 	s.subs[i].setIdentifier(want.Identifier)
 	return s.subs[i], existed
+}
+
+// addSubscriber makes a subscription of s to f.
+func (m *machine) addSubscriber(f *filter, s *session, o options) *subscription {
+	sub := f.add(s, o)
+	if isShared(f.name) {
+		m.shares.Join(f.name, sub, s.client, s.seat(), o.qos())
+	}
+	return sub
 }
 
 // replaceSubscriptions gives a reserved session exactly these filters, with the options of like. It adds the new ones
@@ -191,11 +201,13 @@ func (m *machine) changeFilter(f *filter, change func(*filter)) {
 	had, qos, charged := len(f.subs) > 0, f.qos(), m.chargedSubscriber(f)
 	change(f)
 	m.chargeFilter(f, had, charged)
-	if sh := m.filters.shares[f.name]; sh != nil {
-		m.sendShareRoute(sh)
+	has := len(f.subs) > 0
+	if isShared(f.name) {
+		if m.sendShareRoutes(f.name); !has {
+			delete(m.filters.shared, f.name)
+		}
 		return
 	}
-	has := len(f.subs) > 0
 	if has == had && f.qos() == qos {
 		return
 	}
@@ -205,6 +217,22 @@ func (m *machine) changeFilter(f *filter, change func(*filter)) {
 		m.file.Forget(f)
 		m.filters.plain.Delete(f.name)
 	}
+}
+
+// routeNumber returns the outbox number of the latest route change of f.
+func (m *machine) routeNumber(f *filter) uint64 {
+	if isShared(f.name) {
+		return m.shares.RouteNumber(f.name)
+	}
+	return f.route
+}
+
+// rowOf returns the object that has the row of f.
+func (m *machine) rowOf(f *filter) statefile.Object {
+	if isShared(f.name) {
+		return m.shares.Row(f.name)
+	}
+	return f
 }
 
 // sendRoute sends the shard's present route for f to the directory.
@@ -224,10 +252,7 @@ func (m *machine) sendAllRoutes() {
 		m.file.Touch(f)
 		m.sendRoute(f)
 	}
-	for _, name := range slices.Sorted(maps.Keys(m.filters.shares)) {
-		m.filters.shares[name].sent = memberCount{} // the directory is assumed to know nothing
-		m.sendShareRoute(m.filters.shares[name])
-	}
+	m.sendShareRoutes(m.shares.ForgetAnnounced()...)
 }
 
 func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.Answer {
@@ -278,8 +303,9 @@ func (m *machine) removeSubscription(sub *subscription) {
 	m.countSubscription(sub.session, sub.filter.name, -1)
 	m.endReplay(sub.session, sub)
 	m.changeFilter(sub.filter, func(f *filter) {
-		f.remove(sub)
-		m.filters.removeMember(sub)
+		if f.remove(sub); isShared(f.name) {
+			m.shares.Leave(f.name, sub.session.client)
+		}
 	})
 }
 

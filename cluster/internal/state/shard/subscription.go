@@ -15,10 +15,8 @@ type subscription struct {
 	session *session
 	filter  *filter
 	from    *queue.Origin // Subscription Identifier and Shared Subscription, or nil
-	place   uint32        // index in filter.subs, unless the filter is shared
+	place   uint32        // index in filter.subs
 	options options
-	// isBarred is derived: see share_barred.go.
-	isBarred bool
 }
 
 // options are the Subscription Options in the bits of MQTT 5 §3.8.3.1.
@@ -153,10 +151,10 @@ func isInvalidSubscription(s *shoalpb.Subscription) bool {
 // filter is a Topic Filter with durable subscribers in this shard.
 type filter struct {
 	name string
-	subs []*subscription // in no order, unless the filter is shared
+	subs []*subscription // in no order
 	// qos1 and qos2 count the subs with that granted QoS.
 	qos1, qos2 uint32
-	// route is the outbox number of the latest route change.
+	// route is the outbox number of the latest route change, unless the filter is shared.
 	route uint64
 	statefile.Tracked
 }
@@ -186,10 +184,6 @@ func (f *filter) count(qos uint8, by uint32) {
 func (f *filter) add(s *session, o options) *subscription {
 	sub := &subscription{session: s, filter: f, place: uint32(len(f.subs)), options: o}
 	f.count(o.qos(), 1)
-	if isShared(f.name) {
-		f.subs = insertMember(f.subs, sub)
-		return sub
-	}
 	f.subs = append(f.subs, sub)
 	return sub
 }
@@ -197,10 +191,6 @@ func (f *filter) add(s *session, o options) *subscription {
 // remove removes a subscription from f.
 func (f *filter) remove(sub *subscription) {
 	f.count(sub.options.qos(), ^uint32(0))
-	if isShared(f.name) {
-		f.subs = deleteMember(f.subs, sub)
-		return
-	}
 	last := len(f.subs) - 1
 	moved := f.subs[last]
 	f.subs[sub.place], moved.place = moved, sub.place
