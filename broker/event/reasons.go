@@ -59,3 +59,14 @@ const (
 	// NodeWentDown is the reason of a Disconnect that the client's node could not record. The leader of its shard does, with that node as Target.
 	NodeWentDown = "its node went down"
 )
+
+// ShownRejected is what people read for LostRejected, whose text claims too much: a shard does not know whether a publisher can be told.
+const ShownRejected = "the queue was full, so the new message was rejected"
+
+// Shown returns a reason as people read it.
+func Shown(reason string) string {
+	if reason == LostRejected {
+		return ShownRejected
+	}
+	return reason
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 
+	"github.com/shoalmq/shoal/broker/event"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/loss"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard"
@@ -44,7 +45,7 @@ func (l *Lead) logLoss(x shard.Lost) {
 			"remedy", "see why they are rejected (shoal connector set-aside "+name+"), and retry or discard them")
 		return
 	}
-	log.Warn("a persistent session loses messages: "+x.Why, "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
+	log.Warn("a persistent session loses messages: "+event.Shown(x.Why), "client", x.Client, "limit", string(x.Limit), "remedy", remedy(x.Limit))
 }
 
 // runHistoryLossLog warns that histories give way for room, or overtake their readers, at most once in warnInterval.

@@ -10,7 +10,7 @@ type Reason string
 const (
 	QueueFull     Reason = "queue_full"           // a full queue dropped the new message
 	DroppedOldest Reason = "dropped_oldest"       // a full queue dropped its oldest message
-	Rejected      Reason = "rejected"             // a full queue dropped the new message, and its publisher was told
+	Rejected      Reason = "rejected"             // a full queue dropped the new message, and its policy is reject
 	SessionEnded  Reason = "session_ended"        // its session ended
 	NoMember      Reason = "no_member"            // no member of its Shared Subscription could take it
 	Expired       Reason = "expired"              // its Message Expiry Interval passed

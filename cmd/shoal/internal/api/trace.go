@@ -112,8 +112,9 @@ func (e *eventWriter) write(events []event.Event) error {
 	}
 	return e.flush(func(w io.Writer) error {
 		enc := json.NewEncoder(w)
-		for i := range events {
-			if err := enc.Encode(&events[i]); err != nil {
+		for _, x := range events {
+			x.Reason = event.Shown(x.Reason)
+			if err := enc.Encode(&x); err != nil {
 				return err
 			}
 		}

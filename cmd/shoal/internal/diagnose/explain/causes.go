@@ -448,7 +448,7 @@ const (
 var dropCauses = map[string]cause{
 	event.LostOldest:    {DroppedOldest, enlargeQueue},
 	event.LostNew:       {DroppedNew, enlargeQueue},
-	event.LostRejected:  {Rejected, enlargeQueue},
+	event.ShownRejected: {Rejected, enlargeQueue + " The publisher may not know of the loss: MQTT 3, for one, cannot refuse a message."},
 	event.LostTooLarge:  {TooLarge, "Publish smaller messages, or let the client accept larger packets."},
 	event.LostSlow:      {SlowClient, readFaster},
 	event.LostMemory:    {SlowClient, readFaster},

@@ -161,7 +161,7 @@ func newFacts(in *Facts) *facts {
 			if !f.isInQuestion(&e) {
 				continue
 			}
-			if e.Topic == "" {
+			if e.Reason = event.Shown(e.Reason); e.Topic == "" {
 				f.clientEvents = append(f.clientEvents, e)
 			} else if f.Topic == "" && e.Client == f.Client || f.Topic != "" && matches(e.Topic, f.Topic) {
 				f.topicEvents = append(f.topicEvents, e)

@@ -54,7 +54,7 @@ const (
 
 	DroppedOldest Reason = "dropped_oldest" // the queue was full: for a newer message
 	DroppedNew    Reason = "dropped_new"    // the queue was full: the new message
-	Rejected      Reason = "rejected"       // the queue was full, and the publisher was told
+	Rejected      Reason = "rejected"       // the queue was full, and its policy is reject
 	Expired       Reason = "expired"        // its Message Expiry Interval passed
 	TooLarge      Reason = "too_large"      // for the client's Maximum Packet Size
 	SlowClient    Reason = "slow_client"    // the client did not read: QoS 0, or a clean session

@@ -249,7 +249,7 @@ func (f *facts) queueText() string {
 	var b strings.Builder
 	w := f.waiting
 	switch {
-	case w == nil:
+	case w == nil, w.Partly && w.Examined == 0:
 		b.WriteString("It is unknown whether messages of the topic wait.")
 	case w.Messages == 0 && w.Partly:
 		fmt.Fprintf(&b, "None of the first %d messages in its queue has this topic.", w.Examined)
@@ -289,7 +289,7 @@ var overflowTexts = map[string]string{
 	"auto":        "the oldest message is dropped at a limit that is set, and otherwise publishers wait",
 	"drop-oldest": "the oldest message is dropped",
 	"drop-new":    "new messages are dropped",
-	"reject":      "new messages are dropped and the publisher is told",
+	"reject":      "new messages are dropped, and publishers that can be told get 0x97",
 	"block":       "publishers wait",
 }
 

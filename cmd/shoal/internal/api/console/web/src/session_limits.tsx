@@ -13,7 +13,7 @@ export const overflows: Record<string, string> = {
   auto: "the oldest message makes room at a limit that is set; otherwise publishers wait",
   "drop-oldest": "the oldest message makes room for a new one",
   "drop-new": "new messages are dropped",
-  reject: "new messages are dropped, and their publishers are told",
+  reject: "new messages are dropped, and publishers that can be told get an error",
   block: "publishers wait",
 };
 
