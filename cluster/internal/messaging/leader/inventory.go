@@ -134,7 +134,8 @@ func (l *Lead) findWaiting(ctx context.Context, client, topic string) (w session
 		var at []shard.Stored
 		var sentHi uint64
 		l.shard.replica.Read(func(m *Machine) {
-			sentHi = m.QueueView(client).SentHi
+			view := m.QueueView(client)
+			sentHi, w.Partly = view.SentHi, view.Tail.Records > 0 // the tail is not read
 			more = m.Queued(client, after, waitingPage, max(l.shard.replica.Clock().Now(), m.Clock()), func(d session.Delivery, x shard.Stored) {
 				page, at, after = append(page, d), append(at, x), d.Seq
 			})
