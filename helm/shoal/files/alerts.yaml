@@ -194,7 +194,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no disk space for new messages"
-          description: If most nodes are full, messages that have to be stored are refused. Enlarge the volumes, or empty queues with `shoal session list` and `shoal session delete`.
+          description: If most nodes are full, the publishers of messages that have to be stored wait. Enlarge the volumes, or empty queues with `shoal session list` and `shoal session delete`.
 
       - alert: ShoalDiskFillsUp
         expr: predict_linear(shoal_disk_free_bytes[1h], 24 * 3600) < 0

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/connector/target"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -34,6 +35,7 @@ func (m *Manager) Health() (list []health.Connector, definitions map[string]uint
 			if at := j.stepped.Load(); at != nil { // the queue moves only at the end of a batch
 				c.StillFor = min(c.StillFor, time.Since(*at))
 			}
+			c.AwaitsRetained = j.shortage() == session.ErrRetainFull
 			p := j.currentProgress()
 			if b := p.BlockedBy; b != nil && b.IsSuspect {
 				c.BlockedOn = b.Topic

@@ -34,6 +34,16 @@ func (s *Session) Shortage() error {
 	return nil
 }
 
+// shortage is Session.Shortage, or nil while the job has no session.
+func (j *job) shortage() error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.session == nil {
+		return nil
+	}
+	return j.session.Shortage()
+}
+
 // ShortageChanged is signalled when Shortage may have changed.
 func (s *Session) ShortageChanged() <-chan struct{} { return s.holder.changed }
 

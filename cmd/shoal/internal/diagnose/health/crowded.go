@@ -47,14 +47,14 @@ func crowdedLimits(isReached bool) func(*Facts) []Problem {
 		}
 		for _, limit := range sortedKeys(fullest) {
 			if c := fullest[limit]; (c.Room == 0) == isReached {
-				list = append(list, c.problem(shardOf[limit]))
+				list = append(list, c.problem(f, shardOf[limit]))
 			}
 		}
 		return list
 	}
 }
 
-func (c *Crowded) problem(shard string) Problem {
+func (c *Crowded) problem(f *Facts, shard string) Problem {
 	p, who, selector := Problem{subject: c.Limit}, "One user or address", ""
 	switch {
 	case c.Tenant != "":
@@ -86,7 +86,8 @@ func (c *Crowded) problem(shard string) Problem {
 	}
 	if strings.HasPrefix(c.Limit, "max-retained") {
 		if c.Room == 0 {
-			p.Summary += " Publishers with MQTT 3 wait until there is room."
+			p.Summary += " Publishers with MQTT 3 and bridges wait until there is room."
+			addWaitingBridges(f, &p)
 		}
 		p.Action = "Delete those that nobody needs with `shoal retained delete FILTER`, which frees the publishers at once; " +
 			"`shoal retained list --older-than 30d` finds old ones. Or raise " + c.Limit + " on all nodes, and restart them."
@@ -95,4 +96,21 @@ func (c *Crowded) problem(shard string) Problem {
 	p.Action = "Delete abandoned sessions (`shoal session delete --offline-for 30d" + selector + " --dry-run`), or raise " + c.Limit +
 		". Give each device one Client Identifier, and set max-session-expiry, which holds from a session's next connection on."
 	return p
+}
+
+// addWaitingBridges names the bridges that wait at the limit for retained messages. They do not refuse, because
+// the other broker would drop the message.
+func addWaitingBridges(f *Facts, p *Problem) {
+	var bridges Problem
+	for _, n := range f.Nodes {
+		for _, c := range n.Connectors {
+			if c.AwaitsRetained {
+				bridges.hits(Party{"connector", c.Name})
+			}
+		}
+	}
+	if len(bridges.Affected) > 0 {
+		p.Summary += fmt.Sprintf(" The incoming messages of %s wait now: all of QoS 1 and 2, retained or not.", bridges.whom())
+		p.Affected = append(p.Affected, bridges.Affected...)
+	}
 }

@@ -208,6 +208,8 @@ type Connector struct {
 	BlockedOn string
 	// Problems are what its target or its mapping reports although it runs.
 	Problems []string
+	// AwaitsRetained: a message that it publishes waits at the limit for retained messages.
+	AwaitsRetained bool `json:",omitempty"`
 }
 
 // Certificate is a file with a certificate in use.

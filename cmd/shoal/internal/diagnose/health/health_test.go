@@ -299,6 +299,7 @@ var situations = []struct {
 	{"replica_copying", Healthy, "1 of 9", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files.Copy = "1 of 9 files" }},
 	{"replica_copying", Warning, "no space", func(_ *Facts, a *NodeFacts) { a.Shards[0].Files = FileFacts{Copy: "no space", CopyFails: true} }},
 	{"disk_full", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk = DiskFacts{IsFull: true, FullIn: time.Second} }},
+	{"disk_full", Critical, "(min-free-bytes). While that holds for most replicas of a shard, its publishers wait", func(_ *Facts, a *NodeFacts) { a.Disk.IsFull = true }},
 	{"disk_shrunk", Warning, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.HasShrunk = true }},
 	{"disk_hangs", Critical, "node a", func(_ *Facts, a *NodeFacts) { a.Disk.BusyFor = time.Minute }},
 	{"disk_filling", Warning, "3 hours", func(_ *Facts, a *NodeFacts) { a.Disk.FullIn = 3 * time.Hour }},

@@ -167,7 +167,7 @@ var kinds = []struct {
 	},
 	{
 		name: "limit_reached", severity: Critical, find: crowdedLimits(true),
-		when: "A user has reached a limit on sessions or retained messages. New ones are refused, and publishers with MQTT 3 wait.",
+		when: "A user has reached a limit on sessions or retained messages. New ones are refused, and publishers with MQTT 3 and bridges wait. The problem names these bridges.",
 		see:  []string{"reference/limits.md#persistent-sessions", "reference/limits.md#retained-messages"},
 	},
 	{

@@ -112,7 +112,11 @@ func fullDisk(n *NodeFacts) *Problem {
 	if !n.Disk.IsFull {
 		return nil
 	}
-	return &Problem{Summary: fmt.Sprintf("The disk of node %s has no space for new messages: %d MiB are free.", n.Node, n.Disk.FreeBytes>>20), Action: diskAction}
+	return &Problem{
+		Summary: fmt.Sprintf("The disk of node %s has no space for new messages: %d MiB are free (min-free-bytes). "+
+			"While that holds for most replicas of a shard, its publishers wait.", n.Node, n.Disk.FreeBytes>>20),
+		Action: diskAction,
+	}
 }
 
 func shrunkDisk(n *NodeFacts) *Problem {

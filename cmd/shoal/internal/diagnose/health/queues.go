@@ -78,9 +78,19 @@ func queueProblem(f *Facts, of func(*ShardFacts) Queues, describe func(whose str
 }
 
 func fullQueues(f *Facts) []Problem {
-	return queueProblem(f, func(s *ShardFacts) Queues { return s.Full }, func(whose string, q Queue) string {
-		return fmt.Sprintf("The queue is full for %s (%s). Further messages cause losses, or their publishers wait.", whose, q.Limit)
+	list := queueProblem(f, func(s *ShardFacts) Queues { return s.Full }, func(whose string, q Queue) string {
+		return fmt.Sprintf("The queue is full for %s (%s).", whose, q.Limit)
 	})
+	for i := range list {
+		p := &list[i]
+		if k := slices.IndexFunc(p.Affected, f.isWaitedFor); k >= 0 {
+			p.Summary += fmt.Sprintf(" Publishers wait for %v.", p.Affected[k])
+			p.Action += refusingAdvice(f, p)
+		} else {
+			p.Summary += " Further messages cause losses, or their publishers wait."
+		}
+	}
+	return list
 }
 
 func fillingQueues(f *Facts) []Problem {

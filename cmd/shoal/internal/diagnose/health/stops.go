@@ -90,6 +90,13 @@ func refusingAdvice(f *Facts, p *Problem) string {
 	return ""
 }
 
+// isWaitedFor reports whether publishers wait for the full queue of a client or connector now.
+func (f *Facts) isWaitedFor(who Party) bool {
+	return slices.ContainsFunc(f.Nodes, func(n *NodeFacts) bool {
+		return slices.ContainsFunc(n.Waits, func(w Wait) bool { return owner(w.Subscriber) == who })
+	})
+}
+
 func (q *Queue) presence() string {
 	if owner(q.Client).Kind == "connector" {
 		return "is behind"
