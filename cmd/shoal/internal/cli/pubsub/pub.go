@@ -10,6 +10,8 @@ import (
 	"io"
 	"math"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +28,9 @@ const maxLineBytes = 1 << 20
 
 // maxPayloadBytes is the size of the largest packet of MQTT.
 const maxPayloadBytes = 256 << 20
+
+// waitCheckInterval is how often pub looks whether the broker still answers.
+const waitCheckInterval = 2 * time.Second
 
 // pubFlags are the flags of pub.
 type pubFlags struct {
@@ -193,14 +198,37 @@ func (f *pubFlags) publish(ctx context.Context, notes io.Writer, next func() ([]
 		o.Disconnect.HasSessionExpiry = true
 	}
 	o.Message = func(*packet.Publish) bool { return true } // a resumed session may have subscriptions
+	var isAnswered atomic.Bool
+	o.Answered = func(*packet.Publish, packet.Code) { isAnswered.Store(true) }
 	hub := mqttclient.NewHub()
 	defer hub.Close()
 	c, err := mqttclient.Open(ctx, hub, o)
 	if err != nil {
 		return err
 	}
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	if !f.quiet {
+		watcher.Go(func() { noteLongWait(c, &isAnswered, notes) })
+	}
 	err = f.publishAll(ctx, c, next)
 	return cmp.Or(err, c.Close())
+}
+
+// noteLongWait says once that messages have had no answer for a whole waitCheckInterval. It ends with c at the latest.
+// isAnswered is set at each answer.
+func noteLongWait(c *mqttclient.Client, isAnswered *atomic.Bool, notes io.Writer) {
+	for wasWaiting := false; ; wasWaiting = c.Unanswered() > 0 {
+		select {
+		case <-time.After(waitCheckInterval):
+		case <-c.Done():
+			return
+		}
+		if !isAnswered.Swap(false) && wasWaiting {
+			fmt.Fprintln(notes, `shoal: the broker has not acknowledged yet; if it has no room for the message, "shoal health" says why`)
+			return
+		}
+	}
 }
 
 // input is a payload, or an error of the source.

@@ -54,7 +54,7 @@ func (f *serverFlags) add(cmd *cobra.Command) {
 	fs.Uint16VarP(&f.keepAlive, "keepalive", "k", 60, "Keep Alive in seconds")
 	cli.ReadWith(fs, cli.Seconds, "keepalive")
 	fs.Uint8VarP(&f.qos, "qos", "q", 0, "QoS: 0, 1 or 2")
-	fs.BoolVar(&f.quiet, "quiet", false, "do not report lost and restored connections")
+	fs.BoolVar(&f.quiet, "quiet", false, "do not report lost and restored connections, or late acknowledgements")
 }
 
 // protocol returns the protocol version, or 0 if the flag is invalid.
