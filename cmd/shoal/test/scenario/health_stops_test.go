@@ -2,14 +2,19 @@ package scenario_test
 
 import (
 	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/shoalmq/shoal/broker/packet"
+	"github.com/shoalmq/shoal/broker/test/logtest"
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 	"github.com/shoalmq/shoal/cluster/test/worldtest"
 	"github.com/shoalmq/shoal/cmd/shoal/internal/diagnose/health"
+	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
 // findProblem returns the problem of a kind that health lists.
@@ -107,5 +112,125 @@ func TestHealthNamesTheLargestQueue(t *testing.T) {
 			t.Errorf("it affects %v", problem.Affected)
 		}
 		expectOutput(t, p, `The full queue of "long" stops`, "explain", "--topic", "long")
+	})
+}
+
+// TestHealthOfAPersistentSessionThatBlocks: health says that publishers wait, and does not speak of losses.
+func TestHealthOfAPersistentSessionThatBlocks(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--queue-overflow=block", "--max-queued-messages=50")
+		leaveSubscribed(p, "app", "plant/#")
+		leaveSubscribed(p, "other", "office/#")
+		g := newGateway(p, packet.V5, "plant/1", mqtttest.ID("backend"))
+		g.fill(t, 200)
+		g.topic = func(int) string { return "office/1" }
+		g.offer(1)
+		problem := findProblem(t, p, "queue_full")
+		expectTexts(t, problem.Summary, `Publishers wait for client "app".`)
+		expectTexts(t, problem.Action, `"backend"`, "when-stopped: refuse")
+	})
+}
+
+// TestExplainCountsOnlyAPartOfALongQueue: it does not read the files, so it must not give its count as that of all messages.
+func TestExplainCountsOnlyAPartOfALongQueue(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, littleDisk)
+		leaveSubscribed(p, "app", "plant/#")
+		g := newGateway(p, packet.V5, "plant/1")
+		g.size = 60_000
+		g.fill(t, 1000)
+		expectOutput(t, p, `or more messages of "plant/1" wait`, "explain", "--client=app", "--topic=plant/1")
+	})
+}
+
+// TestHealthNamesABridgeAtTheLimitForRetainedMessages: its later messages wait too, and arrive after the command that health names.
+func TestHealthNamesABridgeAtTheLimitForRetainedMessages(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		c := newCluster(t, 1, "--join=")
+		c.Machine(0).Flags = []string{"--shards=1", "--max-retained-messages=20"}
+		c.AddMachine().Flags = []string{"--bootstrap-expect=1"}
+		c.Start()
+		site, cloud, dir := c.Process(0), c.Process(1), t.TempDir()
+		servertest.WriteFiles(t, dir, map[string]string{"bridge.yaml": fmt.Sprintf(
+			"connectors: [{name: cloud, mqtt: {url: 'mqtt://%s', in: [{topic: down/#}]}}]", cloud.Machine.Host.Addr(servertest.MQTTPort))})
+		expectOutput(t, site, "", "connector", "add", "cloud", "--no-check", "--file", dir+"/bridge.yaml")
+		app := listenTo(site, "down/command", 1, mqtttest.ID("app"), mqtttest.KeepAlive(0))
+		time.Sleep(5 * time.Second)
+		g := newGateway(cloud, packet.V5, "")
+		g.topic, g.retain = func(i int) string { return fmt.Sprint("down/state/", i) }, true
+		g.expectAll(t, 22)
+		time.Sleep(5 * time.Second)
+		expectOutput(t, cloud, "", "pub", "-L", "mqtt://"+cloud.MQTTAddr()+"/down/command", "-q", "1", "-m", "stop")
+		time.Sleep(2 * time.Minute)
+
+		problem := findProblem(t, site, "limit_reached")
+		expectTexts(t, problem.Summary, "max-retained-messages", "incoming messages of connector cloud wait")
+		expectTexts(t, problem.Action, "shoal retained delete")
+		if !slices.Contains(problem.Affected, health.Party{Kind: "connector", Name: "cloud"}) {
+			t.Errorf("it affects %v", problem.Affected)
+		}
+		expectOutput(t, site, "", "retained", "delete", "down/state/#")
+		time.Sleep(10 * time.Second)
+		app.ExpectPublish("down/command", "stop")
+		expectProblems(t, site)
+	})
+}
+
+// startCommand runs a command until it ends or p does. out has its standard output and error.
+func startCommand(p *node, in io.Reader, args ...string) (out *logtest.Buffer, ended <-chan error) {
+	root, result := rootCommand(), make(chan error, 1)
+	out = &logtest.Buffer{}
+	root.SetArgs(args)
+	root.SetIn(in)
+	root.SetOut(out)
+	root.SetErr(out)
+	go func() { result <- root.ExecuteContext(p.Context()) }()
+	return out, result
+}
+
+// TestPubSaysThatItWaits: once, and also while it waits for its next line. A steady flow of messages is no wait.
+func TestPubSaysThatItWaits(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--queue-overflow=block", "--max-queued-messages=5")
+		leaveSubscribed(p, "app", "full")
+		leaveSubscribed(p, "other", "free")
+		listenTo(p, "flow", 0)
+		newGateway(p, packet.V5, "full").fill(t, 50)
+		for _, c := range []struct {
+			topic string
+			args  []string
+			notes int
+		}{{"full", []string{"-m=x"}, 1}, {"full", []string{"-l", "-V=311"}, 1}, {"full", []string{"-m=x", "--quiet"}, 0}, {"free", []string{"-l"}, 0},
+			{"flow", []string{"-m=x", "--repeat=200", "--repeat-delay=0.1"}, 0}} {
+			in, lines := io.Pipe()
+			defer lines.Close()
+			go fmt.Fprintln(lines, "x")
+			out, _ := startCommand(p, in, append([]string{"pub", "-q=1", "-L", "mqtt://" + p.MQTTAddr() + "/" + c.topic}, c.args...)...)
+			for range 2 {
+				time.Sleep(7 * time.Second)
+				if got := out.String(); strings.Count(got, "\n") != c.notes || strings.Count(got, "shoal health") != c.notes {
+					t.Errorf("%s %q: %q", c.topic, c.args, got)
+				}
+			}
+		}
+	})
+}
+
+// TestRejectedPublisherIsNotSaidToBeTold: with MQTT 3 it gets an ordinary PUBACK.
+func TestRejectedPublisherIsNotSaidToBeTold(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, "--queue-overflow=reject", "--max-queued-messages=5")
+		leaveSubscribed(p, "app", "plant/#")
+		trace, _ := startCommand(p, nil, "trace", "--client=app", "--http-addr="+p.HTTPAddr())
+		time.Sleep(time.Second)
+		newGateway(p, packet.V311, "plant/1").expectAll(t, 10)
+		time.Sleep(5 * time.Second)
+		explained, _ := shoal(p, "explain", "--client=app", "--topic=plant/1")
+		for name, out := range map[string]string{"explain": explained, "trace": trace.String(), "log": p.Log.String()} {
+			out = strings.Join(strings.Fields(out), " ")
+			if !strings.Contains(out, "the new message was rejected") || strings.Contains(out, "was told") || strings.Contains(out, "is told") {
+				t.Errorf("%s: %s", name, out)
+			}
+		}
 	})
 }
