@@ -126,7 +126,7 @@ func (b *plainBroker) judgeEndings(s *plainSession) (found []finding) {
 			// A later SUBSCRIBE has asked for it.
 		case e.isRedeliver && (e.newestQoS == packet.QoS0 || s.skipsAnswers):
 			// Any broker repeats just what has no answer.
-		case qos0Overtakes.If(e.newestQoS == packet.QoS0 && m.qos > packet.QoS0 && (!e.isRetained && e.at.Sub(m.sent) > time.Second || b.wasBehind(s, e.newestAt) || b.w.wasFullSince(m.sent.Add(-spaceNewsTime)))):
+		case qos0Overtakes.If(e.newestQoS == packet.QoS0 && m.qos > packet.QoS0 && (!e.isRetained && e.at.Sub(m.sent) > time.Second || b.wasBehind(s, e.newestAt) || b.w.wasFullSince(m.lineBegan().Add(-spaceNewsTime)))):
 		default:
 			text := fmt.Sprintf("ends with %s, behind %s", m, later)
 			if e.isRetained {

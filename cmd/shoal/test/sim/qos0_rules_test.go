@@ -58,7 +58,7 @@ func (b *plainBroker) judgeDoubts() (found []finding) {
 			if b.wasRoutedBefore(m, d.to) {
 				f.promise, f.text = qos0IsFresh, fmt.Sprintf("gets %s, which was routed before it connected", m)
 			}
-		case qos0Overtakes.If(m.qos > packet.QoS0 && d.behind.qos == packet.QoS0 && b.w.wasFullDuring(period{m.sent.Add(-spaceNewsTime), d.at})):
+		case qos0Overtakes.If(m.qos > packet.QoS0 && d.behind.qos == packet.QoS0 && b.w.wasFullDuring(period{m.lineBegan().Add(-spaceNewsTime), d.at})):
 		case !servertest.QoS0HasOneConnection.If(d.behind.isRepeated):
 			f.text = fmt.Sprintf("gets %s behind %s", m, d.behind)
 		}
@@ -67,6 +67,20 @@ func (b *plainBroker) judgeDoubts() (found []finding) {
 		}
 	}
 	return found
+}
+
+// lineBegan returns when the oldest message was sent that m had to wait behind. If that one was refused for lack of space, it
+// waits for space until its node hears otherwise, which a partition may delay. The caller holds mu.
+func (m *word) lineBegan() time.Time {
+	if m.from == nil {
+		return m.sent
+	}
+	for _, earlier := range m.from.said {
+		if earlier.number < m.number && earlier.qos > packet.QoS0 && (earlier.acked.IsZero() || earlier.acked.After(m.sent)) {
+			return earlier.sent
+		}
+	}
+	return m.sent
 }
 
 // routedBy returns when a message has reached all sessions at the latest. The caller holds mu.
