@@ -459,7 +459,7 @@ func (c CommitTime) Duration() time.Duration { return time.Duration(c) * commitT
 // RetainedCursor is the position of a replay of retained messages.
 type RetainedCursor struct {
 	// After is the last topic that was read. Group is only for replays of durable sessions: see
-	// shard.Replay.
+	// shard.PageRequest.
 	Group uint32
 	After string
 	// Settle: before the page is read, wait for the retained publishes that are on their way.

@@ -168,7 +168,7 @@ func TestReplayWaitsForRestore(t *testing.T) {
 	}})
 	file, to := from.backup(t), newShards(t, 1)
 	replays := func() (n int) {
-		to[0].m.Replays(func(shard.Replay) bool { n++; return true })
+		to[0].m.Replays(func(shard.PageRequest) bool { n++; return true })
 		return n
 	}
 	if err := to.restore(t, file, 3); !errors.Is(err, errInterrupted) || replays() != 0 {

@@ -52,7 +52,7 @@ func NewRegisters(tasks *task.Set, p *peers.Peers, accept func(context.Context, 
 }
 
 // Page reads the next page that is not empty. It has about most messages; 0 means as many as fit into a page. group
-// is that of the page's cursor: see shard.Replay. Before the first page, or any page if the cursor says so,
+// is that of the page's cursor: see shard.PageRequest. Before the first page, or any page if the cursor says so,
 // Page waits for retained publishes that are in transit to the registers. Before it returns a page, it
 // waits until subscribers have received the publishes in it.
 func (r *Registers) Page(parent context.Context, filter string, at session.RetainedCursor, most int) (page []*shoalpb.Message, group uint32, next session.RetainedCursor, err error) {

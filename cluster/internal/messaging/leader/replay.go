@@ -63,13 +63,13 @@ func (rp *replayer) runReplays(ctx context.Context) {
 
 // runnableReplays returns replays that can continue, of clients that are not active. later: other
 // replays can continue when their queues have room again.
-func (rp *replayer) runnableReplays(active map[string]bool) (list []shard.Replay, later bool) {
+func (rp *replayer) runnableReplays(active map[string]bool) (list []shard.PageRequest, later bool) {
 	room := maxActiveReplays - len(active)
 	if room == 0 {
 		return nil, false
 	}
 	rp.shard.replica.Read(func(m *Machine) {
-		m.Replays(func(r shard.Replay) bool {
+		m.Replays(func(r shard.PageRequest) bool {
 			switch {
 			case active[r.Client]:
 			case r.Messages == 0:
@@ -101,8 +101,8 @@ func (rp *replayer) replay(ctx context.Context, client string) {
 // finishEmpty ends those replays of a session that have not begun and match no retained message, and returns the
 // others. One search serves all of them, and other sessions that ask at the same time: in a storm of new subscriptions,
 // each must not wait for a page of its own.
-func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []shard.Replay) {
-	var list []shard.Replay
+func (rp *replayer) finishEmpty(ctx context.Context, client string) (matching []shard.PageRequest) {
+	var list []shard.PageRequest
 	rp.shard.replica.Read(func(m *Machine) { list = m.NewReplays(client, maxFirstPages) })
 	if len(list) == 0 {
 		return nil
@@ -146,7 +146,7 @@ func (rp *replayer) awaitSearch(ctx context.Context, route uint64) error {
 // commitFirstPages commits the first pages of several replays of a session, as long as its queue has room. They share
 // their waits for retained publishes, so a step takes as long as one page. The steps start small and double: the size
 // of the messages is unknown, and pages that do not fit into the queue are read in vain.
-func (rp *replayer) commitFirstPages(ctx context.Context, list []shard.Replay) {
+func (rp *replayer) commitFirstPages(ctx context.Context, list []shard.PageRequest) {
 	room, bytes := list[0].Messages, list[0].Bytes
 	for step := firstReplayStep; len(list) > 1 && room > 0 && bytes > 0 && ctx.Err() == nil; step *= 2 {
 		n := rp.pages.acquire(min(step, len(list), room))
@@ -204,7 +204,7 @@ func (rp *replayer) commitPages(ctx context.Context, pages []*shoalpb.Page) {
 // a page is being committed, it reads the following one. It uses that page only if the replay has reached its start.
 func (rp *replayer) commitNextPages(ctx context.Context, client string) {
 	var ahead *shoalpb.Page
-	var r shard.Replay
+	var r shard.PageRequest
 	var ok bool
 	rp.shard.replica.Read(func(m *Machine) { r, ok = m.ReplayOf(client) })
 	for n := 0; ok && r.Messages > 0 && n < replayPagesPerTurn; n++ {
@@ -238,7 +238,7 @@ func (rp *replayer) commitNextPages(ctx context.Context, client string) {
 }
 
 // advancePast returns the state of r once the session has got the whole page.
-func advancePast(r shard.Replay, page *shoalpb.Page) shard.Replay {
+func advancePast(r shard.PageRequest, page *shoalpb.Page) shard.PageRequest {
 	r.Group, r.After = page.NextGroup, page.NextAfter
 	r.Messages -= len(page.Messages)
 	for _, m := range page.Messages {
@@ -249,7 +249,7 @@ func advancePast(r shard.Replay, page *shoalpb.Page) shard.Replay {
 
 // readPage reads the next page of a replay, nil if it cannot. It reads nothing before all nodes know
 // the subscription. Then every message that was published without it is in its register.
-func (rp *replayer) readPage(ctx context.Context, r shard.Replay) *shoalpb.Page {
+func (rp *replayer) readPage(ctx context.Context, r shard.PageRequest) *shoalpb.Page {
 	if r.After == "" && rp.shard.view.Visible.Wait(ctx, routing.Source{Group: rp.shard.replica.ID()}, r.Route) != nil {
 		return nil
 	}
@@ -281,7 +281,7 @@ func (rp *replayer) readPage(ctx context.Context, r shard.Replay) *shoalpb.Page 
 
 // readOwedPage fills p with topics that a replay has to come back to, nil if it cannot. Their reads share the waits for
 // retained publishes.
-func (rp *replayer) readOwedPage(ctx context.Context, r shard.Replay, p *shoalpb.Page) *shoalpb.Page {
+func (rp *replayer) readOwedPage(ctx context.Context, r shard.PageRequest, p *shoalpb.Page) *shoalpb.Page {
 	more := rp.pages.acquire(min(r.Messages, firstReplayStep) - 1)
 	defer rp.pages.release(more)
 	var names []string

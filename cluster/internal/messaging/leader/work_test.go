@@ -441,7 +441,7 @@ func TestReplayMeetsFences(t *testing.T) {
 			}
 			return accept(ctx, r)
 		}
-		if x.leads.serving(1).replayer.readPage(ctx, shard.Replay{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
+		if x.leads.serving(1).replayer.readPage(ctx, shard.PageRequest{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
 			t.Fatal("no page")
 		}
 		if fence := <-fences; fence != 1000 {

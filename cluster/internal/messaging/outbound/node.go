@@ -123,7 +123,7 @@ func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message, ask
 func (n *Node) RulesEdit() uint64 { return n.View.Users().AgreedLastEdit() }
 
 // Replays returns for each subscription where its replay of retained messages begins (see
-// shard.Replay), 0 if it gets none (MQTT 5 §3.8.3.1, §4.8.2).
+// shard.PageRequest), 0 if it gets none (MQTT 5 §3.8.3.1, §4.8.2).
 func (n *Node) Replays(subs []*shoalpb.Subscription) []uint32 {
 	first := make([]uint32, len(subs))
 	for i, s := range subs {

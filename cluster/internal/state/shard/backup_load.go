@@ -9,6 +9,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/due"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/quota"
@@ -114,9 +115,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 	}
 	if c.End && row.queue.Len() == 0 {
 		m.removeSession(row)
-		for s := range m.snapshots.waiting {
-			m.noteSnapshotsMoved(s, false)
-		}
+		m.sends.NoteAllMoved()
 		if m.eff != nil {
 			m.eff.ReplayMoved, m.eff.DeadlineMoved, m.eff.Loaded = true, true, true
 		}
@@ -217,7 +216,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 	}
 	for _, filter := range c.Replays {
 		if i, ok := s.subs.find(filter); ok {
-			m.beginReplay(s, s.subs[i], 0, true, AllRegisters)
+			m.beginSend(s.subs[i], retainedsend.Start{Group: AllRegisters, Existed: true})
 		}
 	}
 	if len(c.Waiting) > 0 { // they must follow the tail, which comes later
@@ -225,7 +224,7 @@ func (m *machine) loadSession(c *shoalpb.LoadSession) {
 		for _, w := range x.Waiting {
 			w.AtMs = m.now.Clock
 		}
-		m.restoreSnapshots(s, []*shoalpb.SnapshotRow{x}, 0)
+		m.sends.RestoreHolds(m.ensureSends(s), []*shoalpb.SnapshotRow{x}, 0)
 	}
 	m.scheduleDeadline(s)
 }

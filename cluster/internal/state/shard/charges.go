@@ -105,12 +105,9 @@ func (m *machine) moveCharges(s *session, to quota.Key) {
 	previous, p := m.holderOf(s), m.quotas.Use(to)
 	m.queues.SetPayer(m.handle(s), p)
 	held := len(s.subs)*subscriptionBytes + m.readerBytes(s.readers().All()...) + willBytes(s.will())
-	shared, exchanges, noted := 0, 0, 0
+	shared, exchanges, noted := 0, 0, s.sends().NotedBytes()
 	if s.extra != nil {
 		exchanges = len(s.extra.exchanges)
-		for _, r := range s.extra.replays {
-			noted += r.live.Bytes()
-		}
 	}
 	for _, sub := range s.subs {
 		shared += m.filterSurcharge(sub.filter.name)

@@ -60,7 +60,7 @@ func (m *machine) metaRow() []byte {
 		WallMs:       m.anchorWallMs,
 		WallClockMs:  m.anchorClockMs,
 		Readings:     m.anchorReadings,
-		NextReplay:   m.nextReplay,
+		NextReplay:   m.sends.LastID(),
 		NextDue:      m.due.Next(),
 		Limits:       m.proposedLimits,
 		Outboxes:     m.outboxes.Meta(),
@@ -116,7 +116,7 @@ func (m *machine) Digest() [32]byte {
 		d.add([]byte(name))
 		d.add(r.Row(enc))
 	}
-	for _, x := range m.cache.sorted() {
+	for x := range m.sends.Cache().Rows {
 		d.add(x.Row(enc))
 	}
 	for _, b := range slices.SortedFunc(maps.Keys(bodies), func(a, b *body.Body) int { return cmp.Compare(a.Seq, b.Seq) }) {

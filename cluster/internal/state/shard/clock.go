@@ -32,7 +32,8 @@ func (m *machine) applyTick(t *shoalpb.Tick) {
 
 // Timed reports whether anything in the state depends on the time.
 func (m *machine) Timed() bool {
-	return m.deadlines.Len() > 0 || m.bodies.Count() > 0 || m.spools.Len() > 0 || len(m.snapshots.waiting) > 0
+	_, hasHeld := m.sends.NextRelease()
+	return m.deadlines.Len() > 0 || m.bodies.Count() > 0 || m.spools.Len() > 0 || hasHeld
 }
 
 // NextDeadline returns the next time, on the shard's clock, at which the state changes only
@@ -46,14 +47,14 @@ func (m *machine) NextDeadline() (clockMs uint64, ok bool) {
 	if len(m.processes.unswept) > 0 {
 		return 0, true
 	}
-	clockMs = min(m.retained.NextExpiry(), m.cache.nextExpiry(m.cfg.cache))
+	clockMs = min(m.retained.NextExpiry(), m.sends.Cache().NextExpiry())
 	if m.deadlines.Len() > 0 {
 		clockMs = min(clockMs, m.deadlines.First().at)
 	}
 	if m.sessions.loading == nil {
 		clockMs = min(clockMs, m.histories.NextExpiry())
-		if len(m.snapshots.waiting) > 0 {
-			clockMs = min(clockMs, m.snapshots.checkMs)
+		if at, ok := m.sends.NextRelease(); ok {
+			clockMs = min(clockMs, at)
 		}
 	}
 	return clockMs, clockMs != body.Never

@@ -8,6 +8,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -157,7 +158,7 @@ func (m *machine) startOver(s *session, filters []string) {
 	m.queues.ForgetReleases(m.handle(s))
 	for _, filter := range filters {
 		if i, ok := s.subs.find(filter); ok {
-			m.beginReplay(s, s.subs[i], 0, false, AllRegisters)
+			m.beginSend(s.subs[i], retainedsend.Start{Group: AllRegisters})
 		}
 	}
 }

@@ -101,7 +101,9 @@ func (m *machine) deliver(b **body.Body, message *shoalpb.Message, picks []*shoa
 		message = (*b).Remaining(m.now.Clock)
 	}
 	if len(picks) == 0 || !picks[0].Only {
-		m.uncacheReplaced(message)
+		if message.Retain {
+			m.sends.Cache().Forget(message.Topic)
+		}
 		copies := m.matcher.match(&m.filters.plain, message, m.limits.SeparateCopies)
 		if copies = m.storeInHistories(message, copies); m.sessions.connectorRows > 0 {
 			copies = slices.DeleteFunc(copies, func(f match) bool {
@@ -221,8 +223,9 @@ func (m *machine) handleDeadTarget(node string, b **body.Body, message *shoalpb.
 // deliverCopy gives one copy of a message to its session.
 func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match) (rejected bool) {
 	expired := *b != nil && (*b).IsExpired(m.now.Clock) || *b == nil && message.ExpiryMs != nil && *message.ExpiryMs == 0
+	mayBeLive := f.session.sends() != nil && !f.from.IsShared()
 	switch {
-	case !f.hasWaited && (m.leaveToReplays(f, message) || !expired && m.awaitSnapshot(f, message)):
+	case mayBeLive && !f.wasHeld && m.leaveOrHold(f, message, expired):
 		return false
 	case expired && f.session.connector() == nil: // see backlog.Connector
 		if f.qos > 0 {
@@ -238,28 +241,11 @@ func (m *machine) deliverCopy(b **body.Body, message *shoalpb.Message, f *match)
 		m.touch(f.session)
 		c.NoteQueued(message, m.now.Clock)
 	}
-	live := !f.from.IsShared() && message.Retain
-	if live {
-		m.noteLatest(f.session, message)
+	e := backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f), IsMoved: f.isMoved, IsEvent: m.isEvent(f, message)}
+	if mayBeLive {
+		return m.enqueueLive(f, b, e) == backlog.Rejected
 	}
-	if live && m.mustStayLive(f, message) {
-		return m.enqueueLive(f, b, message) == backlog.Rejected
-	}
-	value := live && m.replacesRetained(f, message)
-	placement := m.enqueue(f.session, b, backlog.Entry{
-		Message: message, From: f.from, Flag: m.entryFlags(f, value), IsMoved: f.isMoved, IsEvent: m.isEvent(f, message),
-	})
-	switch {
-	case !live:
-		if !f.from.IsShared() && placement.IsQueued() {
-			m.noteLatest(f.session, message)
-		}
-	case placement.IsQueued():
-		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
-	default:
-		m.noteLiveDropped(f, message)
-	}
-	return placement == backlog.Rejected
+	return m.enqueue(f.session, b, e) == backlog.Rejected
 }
 
 // isEvent reports whether a shard has published a message itself. All else that shards send was acknowledged: QoS 2, and what
@@ -268,15 +254,11 @@ func (m *machine) isEvent(f *match, message *shoalpb.Message) bool {
 	return !m.isFromNode && !f.from.IsShared() && (message.Qos < 2 || topic.IsSystem(message.Topic))
 }
 
-// entryFlags returns the flags of the queue entry for f. value says that the message takes the
-// place of the retained one in a replay.
-func (m *machine) entryFlags(f *match, value bool) queue.Flag {
+// entryFlags returns the flags of the queue entry for f.
+func (m *machine) entryFlags(f *match) queue.Flag {
 	flag := queue.Flag(f.qos) | m.lightFlag(f)
-	if f.retain || value {
+	if f.retain {
 		flag |= queue.Retain
-	}
-	if value {
-		flag |= m.valueFlag(f.session)
 	}
 	return flag
 }
@@ -293,16 +275,16 @@ func (m *machine) sendVolatile(f *match, message *shoalpb.Message) {
 		}
 		return
 	}
-	if !m.rules.QueuesQoS0 && !f.from.IsShared() && message.Retain && s.hasReplays() {
+	if !m.rules.QueuesQoS0 && !f.from.IsShared() && message.Retain && s.sends().IsSending() {
 		m.touch(s)
-		m.noteLiveQueued(f, message, false, 0)
+		m.sends.NoteQueued(s.sends(), f.live(message), false, 0)
 	}
 	if m.eff != nil {
 		m.eff.Volatile = append(m.eff.Volatile, f.volatile(message))
 	}
 }
 
-// deliverLive gives s a message that was forwarded outside the log, but must be ordered with a replay.
+// deliverLive gives s a message that was forwarded outside the log, but must be ordered with a retained send.
 // It may have been published with QoS 1 or 2, if the shard's route had QoS 0 until a moment ago.
 func (m *machine) deliverLive(s *session, message *shoalpb.Message) {
 	defer m.matcher.clear()

@@ -5,6 +5,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/queue"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -21,7 +22,7 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 		return
 	}
 	if message.Retain {
-		m.noteLatest(s, message)
+		m.sends.NoteLatest(s.sends(), message)
 	}
 	switch {
 	case !m.rules.LightQoS0:
@@ -37,17 +38,18 @@ func (m *machine) deliverQoS0(f *match, b **body.Body, message *shoalpb.Message)
 // isValue reports whether a message replaces the retained one of its topic. That includes a deletion.
 func isValue(message *shoalpb.Message) bool { return message.Retain && !topic.IsSystem(message.Topic) }
 
-// sendValue passes on a retained message. It may take the place of the one that a replay has yet to bring.
+// sendValue passes on a retained message. It may take the place of the one that a page has yet to bring.
 func (m *machine) sendValue(f *match, message *shoalpb.Message) {
-	m.touch(f.session)
-	isFirst := m.replacesRetained(f, message)
-	if m.mustStayLive(f, message) {
-		m.sendNumbered(f.volatile(message), f.session)
+	s, c := f.session, f.live(message)
+	m.touch(s)
+	isFirst := m.sends.Replaces(s.sends(), c)
+	if isFirst && m.sends.MustStayLive(m.receiver(s), c) {
+		m.sendNumbered(f.volatile(message), s)
 	}
 	v := f.volatile(message)
 	v.Retain = v.Retain || isFirst
-	m.sendNumbered(v, f.session)
-	m.noteLiveQueued(f, message, isFirst, 0)
+	m.sendNumbered(v, s)
+	m.sends.NoteQueued(s.sends(), c, isFirst, 0)
 }
 
 // sendNumbered counts a retained message, and keeps it for a while in case it is lost on its way.
@@ -63,7 +65,7 @@ func (m *machine) sendNumbered(v Volatile, s *session) {
 func (m *machine) sendPlain(f *match, message *shoalpb.Message) {
 	s := f.session
 	if m.mustQueueQoS0(s, message.Topic) {
-		m.noteLatest(s, message)
+		m.sends.NoteLatest(s.sends(), message)
 	}
 	v := m.volatileFor(f, message)
 	if v.FollowsValue {
@@ -79,7 +81,7 @@ func (m *machine) volatileFor(f *match, message *shoalpb.Message) Volatile {
 		return v
 	}
 	v.FollowsValue = v.Values > 0 && m.recent.HasTopic(message.Topic)
-	if s.queue.MayHaveQoS0() { // a replay has queued values, which this message may replace
+	if s.queue.MayHaveQoS0() { // a page has queued values, which this message may replace
 		v.Ordered, v.After = true, s.newestEntry()
 	}
 	return v
@@ -98,7 +100,7 @@ func (m *machine) mustTakeLog(s *session, message *shoalpb.Message) bool {
 	case topic.IsSystem(message.Topic): // with QoS 0 these are never retained in a shard
 		return false
 	case m.rules.LightQoS0:
-		return message.Retain || s.hasReplays() && m.mustQueueQoS0(s, message.Topic) || s.mayAwaitSnapshot(message.Topic)
+		return message.Retain || s.sends().IsSending() && m.mustQueueQoS0(s, message.Topic) || s.sends().MayHold(message.Topic)
 	}
 	return m.mustQueueQoS0(s, message.Topic) || m.queuesRetained(s, message)
 }
@@ -113,7 +115,7 @@ func (m *machine) endQoS0(s *session) {
 	if !m.rules.LightQoS0 || !h.MayHaveQoS0() {
 		return
 	}
-	// The values of a replay go too: the node may have held back newer ones, which end with the connection. An acknowledged
+	// The values of pages go too: the node may have held back newer ones, which end with the connection. An acknowledged
 	// message of a Shared Subscription stays for another member.
 	for seq, r := h.Next(0, false); r != nil; seq, r = h.Next(seq+1, false) {
 		if !r.Flag.IsLight() || r.From.IsShared() && r.Body.QoS > 0 {
@@ -148,7 +150,7 @@ func (m *machine) ReachesNobody(b *shoalpb.Batch) bool {
 			return false
 		}
 		for _, f := range mt.match(&m.filters.plain, c.Append.Message, false) {
-			if s := f.session; f.qos > 0 || s.owner != nil || s.hasReplays() || s.connector() != nil || s.history() != nil {
+			if s := f.session; f.qos > 0 || s.owner != nil || s.sends().IsSending() || s.connector() != nil || s.history() != nil {
 				return false
 			}
 		}
@@ -209,27 +211,31 @@ func (m *machine) ValuesAfter(client string, conn, values, now uint64, yield fun
 
 // queueQoS0 is deliverQoS0 for those formats. A message that enters the queue never pushes out another one.
 func (m *machine) queueQoS0(f *match, b **body.Body, message *shoalpb.Message) {
-	s := f.session
+	s, c := f.session, f.live(message)
 	if !m.queuesRetained(s, message) && !m.mustQueueQoS0(s, message.Topic) {
 		m.sendVolatile(f, message)
 		return
 	}
 	if !m.admitQoS0(s, message) {
 		if message.Retain {
-			m.noteLiveDropped(f, message)
+			m.sends.NoteDropped(s.sends(), c)
 		}
 		return
 	}
-	if m.mustStayLive(f, message) {
-		m.enqueueLive(f, b, message)
+	e := backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f)}
+	if m.sends.MustStayLive(m.receiver(s), c) {
+		m.enqueueRetained(f, b, e)
 		return
 	}
-	value := m.replacesRetained(f, message)
-	m.enqueue(s, b, backlog.Entry{Message: message, From: f.from, Flag: m.entryFlags(f, value)})
+	isValue := m.sends.Replaces(s.sends(), c)
+	if isValue {
+		e.Flag |= queue.Retain | m.sends.ValueFlag(m.receiver(s))
+	}
+	m.enqueue(s, b, e)
 	if message.Retain {
-		m.noteLiveQueued(f, message, value, f.session.bodyNumber(*b))
+		m.sends.NoteQueued(s.sends(), c, isValue, retainedsend.BodyNumber(&s.queue, *b))
 	} else {
-		m.noteLatest(s, message)
+		m.sends.NoteLatest(s.sends(), message)
 	}
 }
 

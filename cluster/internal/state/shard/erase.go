@@ -18,7 +18,7 @@ func (m *machine) applyErase(c *shoalpb.Erase) {
 	for _, x := range c.Queues {
 		if s := m.sessions.byClient[x.Client]; s != nil && s.durable {
 			m.queues.EraseEntries(m.handle(s), x, c.InFlight || !s.mayHaveConnection())
-			m.noteSnapshotsMoved(s, false)
+			m.sends.NoteMoved(s.sends(), false)
 			m.settle()
 		}
 	}
@@ -26,9 +26,7 @@ func (m *machine) applyErase(c *shoalpb.Erase) {
 		m.erasePart(c.Part)
 	}
 	if c.Finishes {
-		for _, x := range m.cache.sorted() { // pages bring back what is still needed
-			m.cache.remove(x)
-		}
+		m.sends.Cache().Clear()
 		m.file.Changed()
 		m.erasedIndex = m.applied
 	}

@@ -69,10 +69,8 @@ func (m *machine) Queues(client string, hasTopic func(string) bool, yield func(H
 			return true
 		}
 		h := m.holderOfMessages(s)
-		if s.hasWaiting() {
-			for name := range s.snapshots().byTopic {
-				h.Awaits = h.Awaits || hasTopic(name)
-			}
+		for name := range s.sends().HeldTopics() {
+			h.Awaits = h.Awaits || hasTopic(name)
 		}
 		return yield(h)
 	})

@@ -81,3 +81,10 @@ func (f *fixture) setLimits(client string, l *shoalpb.QueueLimits) {
 }
 
 func testConfig() Config { return Config{Group: 1, Life: 1} }
+
+// sendRows returns the retained sends of s, which may be nil, as its row has them.
+func sendRows(s *session) []*shoalpb.ReplayRow {
+	row := &shoalpb.SessionRow{}
+	s.sends().Record(row)
+	return row.Replays
+}

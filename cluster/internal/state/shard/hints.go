@@ -11,8 +11,8 @@ import (
 // hints say which sessions need work from the leader. They may differ between replicas, so no change of the replicated
 // state may depend on them.
 type hints struct {
-	// replayReady has the sessions whose queue has room for a page of a replay.
-	replayReady map[*session]struct{}
+	// wantsPage has the sessions whose queue has room for a page of retained messages.
+	wantsPage map[*session]struct{}
 	// stopping has the clients whose queue stopped publishers when it last changed. inherited has those with QUEUE_POLICY_INHERITED.
 	stopping, inherited map[string]struct{}
 	// tenantQueues has the sessions of tenants whose queues are not empty.
@@ -22,7 +22,7 @@ type hints struct {
 
 func newHints() hints {
 	return hints{
-		replayReady: map[*session]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
+		wantsPage: map[*session]struct{}{}, stopping: map[string]struct{}{}, inherited: map[string]struct{}{},
 		shares: share.NewBacklogs[*session](), tenantQueues: map[*session]struct{}{},
 	}
 }
@@ -51,12 +51,15 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	s.noteProgress(x.Moved, m.now.Clock)
 	m.index.noteChange(s)
 	m.sessions.noteOwner(s)
+	if s.extra != nil && s.extra.sends.IsEmpty() {
+		s.extra.sends = nil
+	}
 	if s.owner == nil {
 		m.queues.Pack(&s.queue)
 		s.dropEmptyExtra()
 	}
 	m.updateBarred(s) // no hint: it follows from the session alone
-	m.updateReplayReady(s)
+	m.updateWantsPage(s)
 	m.updateStopping(s)
 	m.updateTenantQueues(s)
 	m.updateShareBacklog(s, x)
@@ -65,25 +68,20 @@ func (m *machine) updateHintsOf(x backlog.Touched) {
 	}
 }
 
-// updateReplayReady notifies the leader if there is room for a page of a replay, and the connection if there no longer is.
-func (m *machine) updateReplayReady(s *session) {
-	if !s.hasReplays() {
-		delete(m.hints.replayReady, s)
+// updateWantsPage notifies the leader if there is room for a page, and the connection if there no longer is.
+func (m *machine) updateWantsPage(s *session) {
+	if !s.sends().IsSending() {
+		delete(m.hints.wantsPage, s)
 		return
 	}
-	r := s.extra.replays[0]
-	if room, bytes, _ := m.replayRoom(s); room <= 0 || bytes <= 0 {
-		r.filled = r.filled || s.queue.Len() > r.fillLimit/2
-		if _, was := m.hints.replayReady[s]; was {
-			m.notifyReplayed(s) // the replay now waits for the client
+	if !m.sends.UpdateFill(m.receiver(s)) {
+		if _, wanted := m.hints.wantsPage[s]; wanted {
+			m.notifyReplayed(s) // the send now waits for the client
 		}
-		delete(m.hints.replayReady, s)
+		delete(m.hints.wantsPage, s)
 		return
 	}
-	if r.filled { // the client has made room
-		r.filled, r.fillLimit = false, min(2*r.fillLimit, maxReplayFill)
-	}
-	m.hints.replayReady[s] = struct{}{}
+	m.hints.wantsPage[s] = struct{}{}
 	if m.eff != nil {
 		m.eff.ReplayMoved = true
 	}

@@ -15,7 +15,7 @@ import (
 
 // hinted is what a leader has known before an entry.
 type hinted struct {
-	replayReady   map[*session]struct{}
+	wantsPage     map[*session]struct{}
 	stopping      map[string]struct{}
 	shareBacklogs map[*session]share.Unsent
 	conns         map[*session]uint64
@@ -26,7 +26,7 @@ type hinted struct {
 
 func noteHints(m *Machine) hinted {
 	h := hinted{
-		maps.Clone(m.hints.replayReady), maps.Clone(m.hints.stopping), maps.Collect(m.hints.shares.Unsent()),
+		maps.Clone(m.hints.wantsPage), maps.Clone(m.hints.stopping), maps.Collect(m.hints.shares.Unsent()),
 		map[*session]uint64{}, map[*session]int{}, map[string]bool{},
 	}
 	for _, s := range m.sessions.byClient {
@@ -81,12 +81,8 @@ func checkBlocking(m *Machine, s *session, before hinted) string {
 }
 
 func checkReplayReady(m *Machine, s *session, before hinted, eff *Effects) string {
-	_, was := before.replayReady[s]
-	is := false
-	if s.hasReplays() {
-		room, bytes, _ := m.replayRoom(s)
-		is = room > 0 && bytes > 0
-	}
+	_, was := before.wantsPage[s]
+	is := m.sends.HasRoom(m.receiver(s))
 	switch told := slices.ContainsFunc(eff.Replayed, func(x Superseded) bool { return x.Client == s.client }); {
 	case is != m.Replaying(s.client):
 		return fmt.Sprint("has room for a page, or is noted, but not both: ", is)

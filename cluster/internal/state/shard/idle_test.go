@@ -148,7 +148,10 @@ func TestSleeperKeepsNothingOfItsReplay(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("meter")
 	s := f.m.sessions.byClient["meter"]
-	s.ensureExtra().replays = make([]*replay, 0, 1) // as a finished replay leaves it
+	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
+		Client: "meter", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "#", Qos: 1}}, Replay: []uint32{AllRegisters}, RetainedFirst: true,
+	}})
+	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: "meter", Replay: 1, Group: AllRegisters}})
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "meter", Conn: conn, Drained: true}})
 	if s.extra != nil {
 		t.Errorf("it keeps %+v", s.extra)

@@ -168,8 +168,8 @@ func TestReplaysShareTheirPlace(t *testing.T) {
 		t.Errorf("%d replays behind one topic take %d bytes", sessions, took)
 	}
 	for i := range sessions {
-		if r := f.m.sessions.byClient[fmt.Sprint("c", i)].extra.replays[0]; len(r.after) != 60_000 {
-			t.Fatalf("replay %d stands at a topic of %d bytes", i, len(r.after))
+		if r := sendRows(f.m.sessions.byClient[fmt.Sprint("c", i)])[0]; len(r.After) != 60_000 {
+			t.Fatalf("replay %d stands at a topic of %d bytes", i, len(r.After))
 		}
 	}
 }

@@ -66,7 +66,7 @@ func (m *machine) attach(s *session, p *process, conn uint64) {
 	}
 	s.owner, s.conn = p, conn
 	s.noteAttached(m.now.Clock)
-	m.activateSubscriptions(s)         // the node answers a repeated SUBSCRIBE by itself
+	m.sends.Activate(s.sends())        // the node answers a repeated SUBSCRIBE by itself
 	if b := s.pendingBid(); b != nil { // the bid of this connection
 		s.place, s.extra.bid = b.place, nil
 	} else {
@@ -105,11 +105,12 @@ func (m *machine) detach(s *session, reason string) {
 		s.conn = 0
 	}
 	m.endQoS0(s)
-	m.detachSnapshots(s)
-	m.queues.Detach(m.handle(s))
-	for _, r := range s.replays() {
-		r.established = r.established || m.rules.LiveStaysLive
+	for _, message := range m.sends.Detach(s.sends()) {
+		if m.eff != nil {
+			m.eff.Detached = append(m.eff.Detached, Lost{Client: s.client, Message: message})
+		}
 	}
+	m.queues.Detach(m.handle(s))
 	s.detachedAt = m.now.Clock
 	m.updateSeats(s)
 }
@@ -137,7 +138,7 @@ func (m *machine) resetSession(s *session) {
 	m.setDurable(s, false)
 	m.setWill(s, nil)
 	m.unsubscribeAll(s)
-	m.discardSnapshots(s)
+	m.sends.DiscardHolds(s.sends())
 	m.discardQueue(s)
 	s.expiry = 0
 	s.detachedAt, s.stillSince, s.marks = 0, 0, s.marks&^(skips|guessedWindow)

@@ -135,7 +135,7 @@ func limitsFromProto(c *shoalpb.ShardLimits) Limits {
 
 // Constants that apply uses and that are the same in every build, each with its reason. A
 // build that changes one must do so only from a new format of entries on. The packages
-// backlog, body, queue, outbox, quota and statefile have more of them.
+// backlog, body, queue, outbox, quota, retainedsend and statefile have more of them.
 const (
 	// longFilter is the length in bytes up to which a Topic Filter is limited only by the
 	// number of a session's subscriptions: ten thousand such filters take a megabyte. The
@@ -172,17 +172,6 @@ const (
 	exchangeDivisor     = 4
 	guaranteedExchanges = 16
 
-	// The live topics of all replays may take Limits.HeldBytes / liveTopicsDivisor, but at least
-	// minLiveTopicsBytes. A session may always use sessionLiveTopicsBytes. A user may always use
-	// userLiveTopicsBytes, because another user's many sessions may have taken the rest, and a replay
-	// that keeps forgetting its live topics never ends.
-	liveTopicsDivisor      = 4
-	minLiveTopicsBytes     = 64 << 10
-	userLiveTopicsBytes    = 16 << 10
-	sessionLiveTopicsBytes = 1 << 10
-	// Topics without RETAIN may take plainTopicsFactor times as much: those of a large plant fit.
-	plainTopicsFactor = 4
-
 	// A session counts as one more session for every longClient bytes of its Client Identifier.
 	longClient = 256
 
@@ -209,33 +198,6 @@ const (
 	// visited for one page of a list: about 1 ms.
 	sessionScan = 4096
 
-	// firstReplayFill is the number of unfinished entries up to which a replay fills a queue at first.
-	// The replay continues when half of them are finished. Then the number doubles, up to
-	// maxReplayFill. So a client that keeps up does not wait for pages, and the queues of many slow
-	// clients stay short.
-	firstReplayFill = 512
-	maxReplayFill   = 4096
-
-	// maxReplayStallMs is how long live messages wait for a snapshot that makes no progress.
-	maxReplayStallMs = 2000
-	// The sessions of a shard that have snapshots share maxWaitingBytes for such messages. It is less than a leader
-	// keeps of QoS 0 for one node, because they are released together. Each counts waitingOverheadBytes more than its content.
-	maxWaitingBytes      = 6 << 20
-	waitingOverheadBytes = 192
-	// maxSnapshots bounds the work for a session that sends many SUBSCRIBEs at once. Further ones join the last.
-	maxSnapshots = 64
-
-	// The replayCache takes messages from minCachedBytes on: smaller ones cost about as much as their page. It has at most
-	// maxCachedBodies and maxCachedBytes, or one larger message, and keeps each for cachedIdleMs after its last page.
-	minCachedBytes  = 1 << 10
-	maxCachedBodies = 4096
-	maxCachedBytes  = 64 << 20
-	cachedIdleMs    = 24 * 3600 * 1000
-	// After maxCacheMisses refused pages, the next one has whole messages. So a replay ends however fast the cache changes.
-	maxCacheMisses = 2
-	// A cached body stands for a message whose expiry differs by at most maxExpirySkewMs, and by a small part of what is left.
-	maxExpirySkewMs   = 1000
-	expirySkewDivisor = 16
 	// A page of a transfer may have sharedRoomFactor times its size in large messages that several queues share.
 	sharedRoomFactor = 8
 
@@ -288,6 +250,7 @@ func (m *machine) putLimits(c *shoalpb.ShardLimits) {
 
 func (m *machine) setLimits(l Limits) {
 	m.limits = l
+	m.sends.SetHeldBytes(l.HeldBytes)
 	m.histories.SetPartBytes(l.PartBytes)
 	m.retained.SetLimits(retained.Limits{Messages: l.RetainedMessages, Bytes: l.RetainedBytes})
 	m.queues.SetShardLimits(backlog.ShardLimits{

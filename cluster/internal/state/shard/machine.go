@@ -1,7 +1,6 @@
 package shard
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/shoalmq/shoal/broker/topic"
@@ -11,6 +10,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/format"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retained"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/share"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/ordered"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
@@ -51,7 +51,7 @@ type Config struct {
 	// sweepPage, longFilter and maxChargedSubscribers replace the constants of these names.
 	// segmentEntries and inlineEntries replace queue.SegmentRefs and queue.RowRefs.
 	sweepPage, segmentEntries, inlineEntries, longFilter, maxChargedSubscribers int
-	cache                                                                       cacheLimits
+	cache                                                                       retainedsend.CacheLimits
 	// rulesOf replaces format.RulesOf.
 	rulesOf func(uint32) format.Rules
 }
@@ -102,8 +102,6 @@ type machine struct {
 	loadedBackup string
 	// erasedIndex is that of the last entry that has finished an erase.
 	erasedIndex uint64
-	// nextReplay is the number of the latest replay.
-	nextReplay  uint64
 	counters    *shoalpb.ShardCounters
 	lossHistory []*shoalpb.LossRow // see recordLosses
 	streams     *stream.In         // streams of commands from nodes and other shards
@@ -116,7 +114,7 @@ type machine struct {
 	filters  filterTable
 	shares   *share.Table[*subscription]
 	retained *retained.Store
-	cache    replayCache
+	sends    *retainedsend.Store
 	queues   *backlog.Store
 	pool     *queue.Pool // the segments of all queues
 	bodies   *body.Store
@@ -141,10 +139,8 @@ type machine struct {
 	// length.
 	longFilterBytes map[*session]uint64
 	patterns        topic.Patterns[*session]
-	// subscriptionCount counts all subscriptions, sharedCount the shared ones, and replaying the
-	// sessions with replays.
-	subscriptionCount, sharedCount, replaying int
-	snapshots                                 snapshotTable
+	// subscriptionCount counts all subscriptions, and sharedCount the shared ones.
+	subscriptionCount, sharedCount int
 	// storedWillBytes is the size of the Wills that are stored with sessions.
 	storedWillBytes int
 
@@ -217,7 +213,6 @@ func New(c Config) *Machine {
 	setDefault(&c.longFilter, longFilter)
 	setDefault(&c.maxChargedSubscribers, maxChargedSubscribers)
 	setDefault(&c.inlineEntries, queue.RowRefs)
-	c.cache = cmp.Or(c.cache, cacheLimits{minBytes: minCachedBytes, bodies: maxCachedBodies, bytes: maxCachedBytes, idleMs: cachedIdleMs})
 
 	bodies, quotas, streams := body.NewStore(), quota.NewBook(), stream.NewIn(c.Group, c.Life)
 	file := statefile.New(bodies, quotas.UserOf)
@@ -230,7 +225,6 @@ func New(c Config) *Machine {
 		file:     file,
 		sessions: newSessionTable(),
 		filters:  filterTable{shared: map[string]*filter{}},
-		cache:    newReplayCache(file, bodies),
 		pool:     queue.NewPool(file, bodies, c.segmentEntries, c.inlineEntries),
 		bodies:   bodies,
 		outboxes: outbox.NewSet(file, bodies, c.outboxEntries, c.outboxBytes),
@@ -244,7 +238,6 @@ func New(c Config) *Machine {
 		withFormer:      map[*session]struct{}{},
 		longFilterBytes: map[*session]uint64{},
 		patterns:        topic.Patterns[*session]{},
-		snapshots:       newSnapshotTable(),
 
 		hints:        newHints(),
 		index:        newQueueIndex(),
@@ -256,6 +249,9 @@ func New(c Config) *Machine {
 	m.histories = history.NewTable(history.Config{Group: c.Group, Now: &m.now, Rules: &m.rules, File: file, Spools: m.spools, Disks: m.queues})
 	m.shares = share.NewTable[*subscription](&m.rules, file)
 	m.retained = retained.NewStore(retained.Config{Rules: &m.rules, File: file, Bodies: bodies, Quotas: quotas, SlotOf: c.SlotOf})
+	m.sends = retainedsend.NewStore(retainedsend.Config{
+		Index: &m.applied, Now: &m.now, Rules: &m.rules, File: file, Bodies: bodies, Quotas: quotas, Queues: m.queues, RegisterOf: c.RegisterOf, Cache: c.cache,
+	})
 	m.setFormat(logformat.FirstFormat)
 	m.setLimits(c.limits)
 	return m
@@ -287,24 +283,29 @@ func (m *machine) Apply(index uint64, e *shoalpb.Entry, eff *Effects) ([]Result,
 		m.sweep()
 		m.expireSessions()
 		m.counters.RetainedExpired += uint64(m.retained.Expire(m.now.Clock, deadlinePage))
-		m.endStalledSnapshots()
+		if m.sessions.loading == nil {
+			m.sends.EndStalled()
+		}
 	}
-	m.releaseSnapshots()
+	m.releaseHeld()
 	results := make([]Result, len(e.Proposals))
 	for i, p := range e.Proposals {
 		results[i] = proposalKinds.Apply(p)(m, p)
 		m.settle()
-		m.releaseSnapshots()
+		m.releaseHeld()
 	}
 	m.payDebt()
-	m.cache.trim(m.cfg.cache, m.now.Clock)
+	m.sends.Cache().Trim(m.now.Clock)
 	m.settleHistories()
 	m.settleTails()
-	m.releaseSnapshots()
+	m.releaseHeld()
 	m.recent.Trim(m.now.Clock, m.resumedAt, m.cfg.RestoreBytes, (*session).isKept)
 	m.recordLosses()
 	m.updateHints()
 	m.sendShareRoutes(m.shares.TakeChanged()...)
+	if m.sends.TakeDeadlineMoved() && eff != nil {
+		eff.DeadlineMoved = true
+	}
 	m.eff, m.current, m.sweepLeft = nil, batchPosition{}, 0
 	return results, nil
 }
@@ -347,7 +348,7 @@ func (m *machine) applyBatch(b *shoalpb.Batch) Result {
 		m.current.position = n - b.First
 		a := commandKinds.Apply(c).do(m, c)
 		m.settle()
-		m.releaseSnapshots()
+		m.releaseHeld()
 		return a
 	})
 	a.Full = m.outboxes.Full()

@@ -22,8 +22,8 @@ type match struct {
 	merged  bool // the Origin in from belongs to this match alone
 	queued  bool // it goes through the queue even with QoS 0
 	isMoved bool // see backlog.Entry
-	// hasWaited: it has waited for a snapshot, and does not wait again.
-	hasWaited bool
+	// wasHeld: it has waited for retained messages, and does not wait again.
+	wasHeld bool
 	// separate: the session gets several copies, and this one is only for the subscriptions with this from.
 	// extra: it is not the first of them.
 	separate, extra bool

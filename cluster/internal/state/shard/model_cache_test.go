@@ -9,6 +9,8 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -27,20 +29,20 @@ type modelCache struct {
 }
 
 // randomCacheLimits fit the messages of a world, which have 4 to 9 bytes.
-func randomCacheLimits(t *rapid.T) cacheLimits {
-	return cacheLimits{
-		minBytes: rapid.SampledFrom([]int{1, 1, 6}).Draw(t, "least cached"),
-		bodies:   rapid.SampledFrom([]int{100, 2}).Draw(t, "cached bodies"),
-		bytes:    rapid.SampledFrom([]int{1000, 15, 3}).Draw(t, "cached bytes"),
-		idleMs:   rapid.SampledFrom([]uint64{1 << 30, 100}).Draw(t, "idle"),
+func randomCacheLimits(t *rapid.T) retainedsend.CacheLimits {
+	return retainedsend.CacheLimits{
+		MinBytes: rapid.SampledFrom([]int{1, 1, 6}).Draw(t, "least cached"),
+		Bodies:   rapid.SampledFrom([]int{100, 2}).Draw(t, "cached bodies"),
+		Bytes:    rapid.SampledFrom([]int{1000, 15, 3}).Draw(t, "cached bytes"),
+		IdleMs:   rapid.SampledFrom([]uint64{1 << 30, 100}).Draw(t, "idle"),
 	}
 }
 
 // learnBodies notes the machine's numbers of the cached messages, for pages to name them.
 func (m *model) learnBodies(machine *Machine) {
 	for name, c := range m.cache.byTopic {
-		if x := machine.cache.find(name); x != nil {
-			c.number = x.body.Seq
+		if b := machine.sends.Cache().Find(name); b != nil {
+			c.number = b.Seq
 		}
 	}
 }
@@ -115,9 +117,9 @@ func (m *model) cachePage(s *modelSession, list []*modelEntry) {
 	}
 }
 
-// addCached does nothing for a model without cacheLimits: the messages of a world are too small for the usual ones.
+// addCached does nothing for a model without retainedsend.CacheLimits: the messages of a world are too small for the usual ones.
 func (m *model) addCached(msg *shoalpb.Message) {
-	if least := m.config.cache.minBytes; m.format < logformat.FormatLightQueues || least == 0 || body.ContentBytes(msg) < least {
+	if least := m.config.cache.MinBytes; m.format < logformat.FormatLightQueues || least == 0 || body.ContentBytes(msg) < least {
 		return
 	}
 	if m.cache.added++; m.cache.byTopic == nil {
@@ -133,7 +135,7 @@ func (m *model) trimCache() {
 		for _, c := range list {
 			bytes += body.ContentBytes(c.message)
 		}
-		if len(list) <= l.bodies && (bytes <= l.bytes || len(list) == 1) && m.clock < list[0].used+l.idleMs {
+		if len(list) <= l.Bodies && (bytes <= l.Bytes || len(list) == 1) && m.clock < list[0].used+l.IdleMs {
 			return
 		}
 		delete(m.cache.byTopic, list[0].message.Topic)
@@ -167,12 +169,16 @@ func (m *model) cacheLines() (lines []string) {
 
 // cacheLines is the same of a Machine, whose state file is rows.
 func cacheLines(t failer, m *Machine, rows memRows) (lines []string) {
-	for _, x := range m.cache.sorted() {
-		message := x.body.Message
-		if message == nil {
-			message, _ = rows.message(t, x.body.Seq)
+	for x, b := range m.sends.Cache().Rows {
+		row := &shoalpb.CachedRow{}
+		if err := statefile.Decode(x.Row(statefile.Encoder{Use: func(*body.Body) {}}), row); err != nil {
+			t.Fatal(err)
 		}
-		lines = append(lines, fmt.Sprintf(cachedLine, message.Topic, message.Payload, x.body.Until, x.usedAt))
+		message := b.Message
+		if message == nil {
+			message, _ = rows.message(t, b.Seq)
+		}
+		lines = append(lines, fmt.Sprintf(cachedLine, message.Topic, message.Payload, b.Until, row.UsedMs))
 	}
 	for _, s := range m.sessions.byClient {
 		for seq, r := s.queue.Next(1, false); r != nil; seq, r = s.queue.Next(seq+1, false) {

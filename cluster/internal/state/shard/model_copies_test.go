@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/broker/topic"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -121,7 +122,7 @@ func (m *model) giveLive(s *modelSession, c modelCopy, e *modelEntry) (rejected 
 		m.missed(c.replays, msg)
 		return rejected
 	}
-	isDue := m.attached(s) && len(s.queue) <= firstReplayFill/2
+	isDue := m.attached(s) && len(s.queue) <= retainedsend.FirstFill/2
 	for i, r := range c.replays {
 		if one := c.replays[i : i+1]; m.isValue(s, one, msg) {
 			isDue = isDue || r.live[msg.Topic] != nil && r.live[msg.Topic].owed

@@ -207,9 +207,7 @@ func checkPayers(t *rapid.T, m *Machine) {
 		want.CountQueued(p, counted, heavy)
 		if s.extra != nil {
 			want.CountExchanges(p, len(s.extra.exchanges))
-			for _, r := range s.extra.replays {
-				want.CountNoted(p, r.live.Bytes())
-			}
+			want.CountNoted(p, s.sends().NotedBytes())
 		}
 	}
 	m.filters.each(func(f *filter) bool {

@@ -309,12 +309,8 @@ func (s *modelSession) replayLines() (lines []string) {
 
 // replayLines is the same of a Machine.
 func replayLines(s *session) (lines []string) {
-	if s.extra == nil {
-		return nil
-	}
-	for i, r := range s.extra.replays {
+	for i, row := range sendRows(s) {
 		live := map[string]*modelLive{}
-		row := r.row()
 		for _, name := range row.Live {
 			live[name] = &modelLive{}
 		}
@@ -325,7 +321,7 @@ func replayLines(s *session) (lines []string) {
 			}
 		}
 		lines = append(lines, fmt.Sprintf("session %s replay %d: %d %s at %d/%s live %v, established %t, plain %v",
-			s.client, i, r.id, r.sub.filter.name, r.group, r.after, live, row.Established, row.Plain))
+			s.client, i, row.Id, row.Subscription.Filter, row.Group, row.After, live, row.Established, row.Plain))
 	}
 	return lines
 }

@@ -318,7 +318,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 		}})
 	}
 	replays()
-	f.m.Replays(func(r Replay) bool {
+	f.m.Replays(func(r PageRequest) bool {
 		if r.Messages != 0 {
 			t.Errorf("a page may have %d messages, and there is no room", r.Messages)
 		}
@@ -332,7 +332,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "here", Conn: conn, Seqs: seqs}})
 	replays()
 	for _, page := range []struct{ messages, taken int }{{queue.MinSendable + 1, 0}, {queue.MinSendable, queue.MinSendable}} {
-		f.m.Replays(func(r Replay) bool {
+		f.m.Replays(func(r PageRequest) bool {
 			if r.Messages != queue.MinSendable {
 				t.Errorf("a page may have %d messages, not %d", r.Messages, queue.MinSendable)
 			}
@@ -353,9 +353,9 @@ func TestQueuesAreSharedOut(t *testing.T) {
 		Client: "gone", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "r/#", Qos: 1}}, Replay: []uint32{1},
 	}})
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "gone", Conn: conn, Drained: true}})
-	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: "gone", Replay: f.m.nextReplay, Group: 1, NextGroup: 2,
+	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: "gone", Replay: f.m.sends.LastID(), Group: 1, NextGroup: 2,
 		Messages: []*shoalpb.Message{{Topic: "r/0", Payload: []byte("x"), Qos: 1}}}})
-	if gone := f.m.sessions.byClient["gone"]; gone.findReplay(f.m.nextReplay) == nil || dropped(gone) != 0 {
+	if gone := f.m.sessions.byClient["gone"]; !gone.sends().IsSending() || dropped(gone) != 0 {
 		t.Errorf("a replay without room ended and lost %d messages", dropped(gone))
 	}
 	if got := f.m.Stats().Queued; got > 1000+queue.MinSendable {

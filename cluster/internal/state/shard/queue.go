@@ -43,7 +43,7 @@ func sessionOf(row statefile.Object) *session {
 func (m *machine) touch(s *session) { m.queues.Touch(&s.queue, s) }
 
 // settle carries out what the store has done. It follows each command and proposal. Call it sooner only if the command goes
-// on with replays, due messages or counters, or ends a session.
+// on with retained sends, due messages or counters, or ends a session.
 func (m *machine) settle() {
 	changes := m.queues.Changes()
 	for i := range changes.Events {
@@ -54,15 +54,17 @@ func (m *machine) settle() {
 		case backlog.Deliverable:
 			m.notifyReady(s)
 		case backlog.RetainedDropped:
-			m.noteDroppedRetained(s, &e.Ref)
+			m.sends.NotePushedOut(s.sends(), &e.Ref)
 		case backlog.RetainedArrived:
-			s.renumberLive(e.From, e.Ref.Body)
+			s.sends().NoteArrived(e.From, e.Ref.Body)
 		case backlog.Diverted:
 			m.addDue(&due.Message{Body: e.Ref.Body, Pick: queue.PickOf(e.Ref.From.Share)})
 		case backlog.RecordsGone:
-			m.noteRecordsLost(s, e.From, e.To, e.Loss.Reason == loss.Expired)
+			m.sends.NoteRecordsLost(m.receiver(s), e.From, e.To, e.Loss.Reason == loss.Expired)
 		case backlog.CursorMoved:
-			m.releaseReplays(s, e.To)
+			if m.sends.NoteCursor(s.sends(), e.To) {
+				m.notifyReplayed(s)
+			}
 		}
 	}
 	m.counters.Enqueued += changes.Enqueued

@@ -49,7 +49,7 @@ func (m *machine) applyAck(s *session, c *shoalpb.Ack) *shoalpb.Answer {
 		}
 	}
 	acked += m.discardEntries(h, c.TooLarge, loss.TooLarge)
-	m.noteSnapshotsMoved(s, hasValue)
+	m.sends.NoteMoved(s.sends(), hasValue)
 	s.noteAnswered(answered, c.WindowIsGuessed)
 	if c.Window != 0 {
 		m.queues.SetWindow(h, c.Window)

@@ -235,8 +235,8 @@ func checkCounts(t *rapid.T, m *Machine) {
 	for d := range m.due.All {
 		bodies[d.Body]++
 	}
-	for _, x := range m.cache.byTopic {
-		bodies[x.body]++
+	for _, b := range m.sends.Cache().Rows {
+		bodies[b]++
 	}
 	kept := uint64(0)
 	for _, r := range retainedEntries(m) {
@@ -312,19 +312,15 @@ func checkConns(t *rapid.T, m *Machine) {
 func checkRoomy(t *rapid.T, m *Machine) {
 	replaying := 0
 	for _, s := range m.sessions.byClient {
-		_, roomy := m.hints.replayReady[s]
-		want := false
-		if s.hasReplays() {
-			replaying++
-			room, bytes, _ := m.replayRoom(s)
-			want = room > 0 && bytes > 0
-		}
+		_, roomy := m.hints.wantsPage[s]
+		want := m.sends.HasRoom(m.receiver(s))
+		replaying += boolToInt(s.sends().IsSending())
 		if roomy != want {
 			t.Fatalf("a page has room in the queue of %s: %v, noted %v", s.client, want, roomy)
 		}
 	}
-	if got := m.Stats().Replays; got != replaying || len(m.hints.replayReady) > replaying {
-		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.hints.replayReady))
+	if got := m.Stats().Replays; got != replaying || len(m.hints.wantsPage) > replaying {
+		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.hints.wantsPage))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"github.com/shoalmq/shoal/broker/topic"
 	"github.com/shoalmq/shoal/cluster/internal/state/lineage"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -27,7 +28,7 @@ var lightScenes = []scene{
 		x.propose(&shoalpb.Proposal{Page: late}) // its bodies are gone
 		x.replayDocuments("last", 'b')
 		x.read("last", 10)
-		x.wait(cachedIdleMs - 1)
+		x.wait(retainedsend.CachedIdleMs - 1)
 		x.wait(1)
 	}},
 	{"a member's share window changes", func(x stage) {
@@ -93,7 +94,7 @@ func (x stage) documentsPage(client string, fill byte) *shoalpb.Page {
 		return &shoalpb.Page{}
 	}
 	for i := range 2 {
-		p.Messages = append(p.Messages, &shoalpb.Message{Topic: fmt.Sprint("doc/", i), Payload: bytes.Repeat([]byte{fill}, minCachedBytes), Qos: 1, Retain: true})
+		p.Messages = append(p.Messages, &shoalpb.Message{Topic: fmt.Sprint("doc/", i), Payload: bytes.Repeat([]byte{fill}, retainedsend.MinCachedBytes), Qos: 1, Retain: true})
 	}
 	p.Bodies = make([]uint64, len(p.Messages))
 	x.m.Cached(p, x.clock, func(i int, number uint64, cached *shoalpb.Message) {

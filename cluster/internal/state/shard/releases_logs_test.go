@@ -141,9 +141,9 @@ func (x *seededWorld) followMachine() {
 	x.w.format, x.w.told = x.knows, x.m.presence.First
 	x.w.replays = func() (list []*shoalpb.Page) {
 		for _, i := range x.sessions() {
-			if s := x.m.sessions.byClient[i.Client]; s.hasReplays() {
-				r := s.extra.replays[0]
-				list = append(list, &shoalpb.Page{Client: i.Client, Replay: r.id, Group: r.group, After: r.after})
+			if rows := sendRows(x.m.sessions.byClient[i.Client]); len(rows) > 0 {
+				r := rows[0]
+				list = append(list, &shoalpb.Page{Client: i.Client, Replay: r.Id, Group: r.Group, After: r.After})
 			}
 		}
 		return list

@@ -164,10 +164,10 @@ func (x stage) page(client, last string) {
 // pageOf returns a page with those of the topics that the first replay of a client would read now, or nil if it has none.
 func (x *logWriter) pageOf(client string, topics []string) *shoalpb.Page {
 	s := x.m.sessions.byClient[client]
-	if s == nil || !s.hasReplays() {
+	if !s.sends().IsSending() {
 		return nil
 	}
-	r := x.m.replayState(s, s.extra.replays[0])
+	r := x.m.sends.Next(x.m.receiver(s))
 	p := &shoalpb.Page{Client: client, Replay: r.ID, Group: r.Group, After: r.After, Force: r.Force, ReadIndex: x.index}
 	if r.Group == OwedTopics {
 		p.Topics = x.m.Owed(client, r.ID, 10)

@@ -4,12 +4,12 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -49,7 +49,7 @@ func (f *fleet) read(client string, messages ...*shoalpb.Message) *shoalpb.Page 
 
 func (f *fleet) readAgain(client string, messages ...*shoalpb.Message) *shoalpb.Page {
 	p := &shoalpb.Page{
-		Client: client, Replay: f.m.sessions.byClient[client].replays()[0].id, Group: AllRegisters,
+		Client: client, Replay: sendRows(f.m.sessions.byClient[client])[0].Id, Group: AllRegisters,
 		Messages: slices.Clone(messages), Bodies: make([]uint64, len(messages)),
 	}
 	f.m.Cached(p, f.m.Clock(), func(i int, number uint64, cached *shoalpb.Message) {
@@ -108,7 +108,7 @@ func TestImagesPassTheLogOnce(t *testing.T) {
 			evict(t, f.m)
 		}
 		f.expect(client, page...)
-		f.wait(cachedIdleMs - 1)
+		f.wait(retainedsend.CachedIdleMs - 1)
 	}
 	if carried != 2 {
 		t.Errorf("the pages have carried %d images", carried)
@@ -136,7 +136,7 @@ func TestPageWithoutItsBodyIsReadAgain(t *testing.T) {
 	small := &shoalpb.Message{Topic: "fw/0", Payload: []byte("7"), Qos: 1, Retain: true}
 	for name, remove := range map[string]func(*fleet){
 		"purged":   func(f *fleet) { f.room(&shoalpb.Room{Purge: true}) },
-		"unused":   func(f *fleet) { f.wait(cachedIdleMs) },
+		"unused":   func(f *fleet) { f.wait(retainedsend.CachedIdleMs) },
 		"replaced": func(f *fleet) { f.join("other", image("a", 2)) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -159,14 +159,14 @@ func TestPageWithoutItsBodyIsReadAgain(t *testing.T) {
 func TestReplayEndsWhileTheCacheChanges(t *testing.T) {
 	f := newFleet(t)
 	f.read("late")
-	for i := range byte(maxCacheMisses + 1) {
+	for i := range byte(retainedsend.MaxCacheMisses + 1) {
 		f.join("other", image("a", i))
 		p := f.readAgain("late", image("a", i))
 		f.join("other", image("a", i+100))
 		f.take("other")
 		f.propose(&shoalpb.Proposal{Page: p})
 	}
-	f.expect("late", image("a", maxCacheMisses))
+	f.expect("late", image("a", retainedsend.MaxCacheMisses))
 }
 
 // TestImageThatCameLiveIsCached: the devices of a crowd have got it while they waited for their pages, so none takes it from these.
@@ -233,26 +233,6 @@ func TestDeliveriesKeepTheirExpiryAndAge(t *testing.T) {
 	}
 }
 
-// TestCacheIsBounded: the least recently used body goes, and one that exceeds the limit alone is still shared.
-func TestCacheIsBounded(t *testing.T) {
-	f := newFleet(t)
-	f.m.cfg.cache.bytes = 2*imageBytes + 100
-	carried := ""
-	for _, name := range strings.Split("abacab", "") {
-		carried += fmt.Sprint(f.join("d", image(name, 1)))
-		f.take("d")
-		f.wait(1)
-	}
-	if f.expectImages(2); carried != "110101" {
-		t.Errorf("the pages have carried %s", carried)
-	}
-	f.m.cfg.cache.bytes = 100
-	if n := f.join("d", image("d", 1)) + f.join("e", image("d", 1)); n != 1 {
-		t.Errorf("the pages have carried %d images", n)
-	}
-	f.expectImages(1)
-}
-
 // TestCachedBodiesGoFirst: from memory and from the disks, if no queue has them.
 func TestCachedBodiesGoFirst(t *testing.T) {
 	f := newFleet(t)
@@ -267,7 +247,7 @@ func TestCachedBodiesGoFirst(t *testing.T) {
 		t.Errorf("%d bytes are used, and %d of them worthless", used, worthless)
 	}
 	save(t, f.m, f.rows)
-	if f.m.Evict(1); f.m.cache.find("fw/a").body.Message == nil || f.m.cache.find("fw/b").body.Message != nil {
+	if f.m.Evict(1); f.m.sends.Cache().Find("fw/a").Message == nil || f.m.sends.Cache().Find("fw/b").Message != nil {
 		t.Error("the queued image has left memory first")
 	}
 	f.room(&shoalpb.Room{Purge: true})

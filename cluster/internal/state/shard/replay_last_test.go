@@ -61,10 +61,7 @@ func (v *lastValues) publish() {
 // lost notes what the queue has dropped.
 func (v *lastValues) lost() {
 	for _, l := range v.eff.Lost {
-		waits := false
-		if x := v.m.sessions.byClient["s"].extra; x != nil {
-			waits = slices.ContainsFunc(x.replays, func(r *replay) bool { return v.m.replayAwaits(r, l.Message.Topic) })
-		}
+		waits := v.m.sends.Awaits(v.m.sessions.byClient["s"].sends(), l.Message.Topic)
 		v.excused[l.Message.Topic] = v.excused[l.Message.Topic] || !waits || len(l.Message.Payload) == 0 // no page says what is not retained any more
 	}
 	v.eff.Reset()
@@ -84,7 +81,7 @@ func (v *lastValues) client() {
 }
 
 // readPage reads up to most messages for a replay, as its leader does.
-func readPage(m *Machine, r Replay, registers map[string]*shoalpb.Message, most int) *shoalpb.Page {
+func readPage(m *Machine, r PageRequest, registers map[string]*shoalpb.Message, most int) *shoalpb.Page {
 	p := &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After, Force: r.Force}
 	if r.After == "" || r.Live {
 		p.ReadIndex = r.Index

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/live"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -25,13 +26,14 @@ func TestReplayForgets(t *testing.T) {
 	for n := range total {
 		publish(n)
 	}
-	known := &f.m.sessions.byClient["s"].extra.replays[0].live
-	has := func(name string) bool { return known.Find(name).IsFrom("") }
+	has := func(name string) bool {
+		known := live.Restore(sendRows(f.m.sessions.byClient["s"])[0])
+		return known.Find(name).IsFrom("")
+	}
 	if has("0") || !has(fmt.Sprint(total-1)) || !has(fmt.Sprint(total-100)) {
-		t.Fatalf("wrong topics are forgotten: %d known", known.Len())
+		t.Fatal("wrong topics are forgotten")
 	}
 	f = f.restored(memRows{})
-	known = &f.m.sessions.byClient["s"].extra.replays[0].live
 	last := fmt.Sprint(total - 1)
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
 		Client: "s", Replay: 1, Group: 1, NextGroup: 1, NextAfter: last, ReadIndex: f.index,
@@ -55,7 +57,7 @@ func TestReplayWaitsForRoom(t *testing.T) {
 	f.append("0123456789", 1)
 	for _, want := range []int{1, 0} {
 		n := 0
-		f.m.Replays(func(r Replay) bool {
+		f.m.Replays(func(r PageRequest) bool {
 			n++
 			f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
 				Client: "s", Replay: r.ID, Group: 1, NextGroup: 2,
@@ -69,7 +71,7 @@ func TestReplayWaitsForRoom(t *testing.T) {
 	}
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: conn, Seqs: []uint64{1}}})
 	n := 0
-	f.m.Replays(func(Replay) bool { n++; return true })
+	f.m.Replays(func(PageRequest) bool { n++; return true })
 	if n != 1 {
 		t.Fatal("the replay does not go on")
 	}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -31,11 +32,10 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 				if i == 1 {
 					v.restore()
 				}
-				v.page(asked, AllRegisters, AllRegisters, value(fmt.Sprint("a", i), fmt.Sprint("old", i), "p"))
-				if r := f.m.sessions.byClient["s"].extra.replays[0]; r.after == "" {
-					// valueFixture.page goes on behind the last topic
-					r.setAfter(fmt.Sprint("a", i))
-				}
+				f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
+					Client: "s", Replay: 1, Group: AllRegisters, After: sendRows(f.m.sessions.byClient["s"])[0].After, ReadIndex: asked,
+					NextGroup: AllRegisters, NextAfter: fmt.Sprint("a", i), Messages: []*shoalpb.Message{value(fmt.Sprint("a", i), fmt.Sprint("old", i), "p")},
+				}})
 			}
 			v.expect("new* old0* new old1* new old2*")
 			v.page(f.index-1, AllRegisters, 0, hot) // the client has it
@@ -48,7 +48,7 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 // for what these remember. Others get their retained messages, also while new ones come.
 func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 	config := testConfig()
-	config.limits.HeldBytes = liveTopicsDivisor * minLiveTopicsBytes
+	config.limits.HeldBytes = retainedsend.LiveTopicsDivisor * retainedsend.MinLiveTopicsBytes
 	f := newFixture(t, New(config))
 	f.format = logformat.FormatTaken
 	subscribe := func(user uint64, client, filter string) {
@@ -57,10 +57,10 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 			Client: client, Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: filter, Qos: 1}}, Replay: []uint32{AllRegisters},
 		}})
 	}
-	for i := range 2 * minLiveTopicsBytes / sessionLiveTopicsBytes {
+	for i := range 2 * retainedsend.MinLiveTopicsBytes / retainedsend.SessionLiveTopicsBytes {
 		subscribe(1, fmt.Sprint("g", i), "g/#")
 	}
-	for i := range 6 { // that is less than sessionLiveTopicsBytes for each session
+	for i := range 6 { // that is less than retainedsend.SessionLiveTopicsBytes for each session
 		f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: value(fmt.Sprint("g/", i), "x", "p")}})
 	}
 	subscribe(2, "s", "h/#")

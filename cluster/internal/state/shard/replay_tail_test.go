@@ -124,7 +124,7 @@ func (a *returningApp) lose() {
 
 // finish reads until the queue is empty and the replay is over.
 func (a *returningApp) finish() {
-	for steps := 0; a.queued("app") > 0 || a.m.replaying > 0; steps++ {
+	for steps := 0; a.queued("app") > 0 || a.m.sends.Sending() > 0; steps++ {
 		if steps == 1000 {
 			a.t.Fatal("the replay does not end")
 		}

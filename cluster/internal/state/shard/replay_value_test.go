@@ -62,8 +62,8 @@ func (f *valueFixture) liveQoS0(name, payload, by string) {
 // page proposes a page as the leader does that asked for it now.
 func (f *valueFixture) page(asked uint64, group, next uint32, messages ...*shoalpb.Message) {
 	after := ""
-	for _, r := range f.m.sessions.byClient["s"].extra.replays {
-		after = r.after
+	for _, r := range sendRows(f.m.sessions.byClient["s"]) {
+		after = r.After
 	}
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
 		Client: "s", Replay: 1, Group: group, After: after, NextGroup: next, Messages: messages, ReadIndex: asked,
@@ -123,9 +123,9 @@ func TestReplayInOrderOfLevels(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.page(f.index, 1, 1, value("a/b", "1", "p"))
 	f.page(f.index, AllRegisters, AllRegisters)
-	for _, r := range f.m.sessions.byClient["s"].extra.replays {
-		if r.group != AllRegisters || r.after != "" {
-			t.Fatalf("the replay stands at %d/%s", r.group, r.after)
+	for _, r := range sendRows(f.m.sessions.byClient["s"]) {
+		if r.Group != AllRegisters || r.After != "" {
+			t.Fatalf("the replay stands at %d/%s", r.Group, r.After)
 		}
 	}
 	p := &shoalpb.Page{Client: "s", Replay: 1, Group: AllRegisters, NextGroup: AllRegisters, NextAfter: "a/b", ReadIndex: f.index}
@@ -153,9 +153,9 @@ func TestReplayValueOfTwoWriters(t *testing.T) {
 		if restored {
 			f.restore()
 		}
-		r := f.m.sessions.byClient["s"].extra.replays[0]
-		if r.group != 1 || r.after != "b" {
-			t.Fatalf("the replay stands at %d/%s", r.group, r.after)
+		r := sendRows(f.m.sessions.byClient["s"])[0]
+		if r.Group != 1 || r.After != "b" {
+			t.Fatalf("the replay stands at %d/%s", r.Group, r.After)
 		}
 		f.page(f.index, 1, 0, value("c", "c0", "q"), value("d", "d0", "q"))
 		f.expect("b1* c1* a0* b0 c0 d0*")

@@ -21,6 +21,7 @@ func (m *machine) Restore(scan func(bucket string, fn func(k, v []byte) error) e
 	if err := newRestorer(m).restore(scan); err != nil {
 		return fmt.Errorf("restore shard %d: %w", m.cfg.Group, err)
 	}
+	m.sends.TakeDeadlineMoved() // a leader begins with NextDeadline
 	return nil
 }
 
@@ -45,7 +46,7 @@ func (r *restorer) metaRow(_, v []byte) error {
 	m.setFormat(row.Format)
 	m.applied, m.now.Clock = row.Applied, row.ClockMs
 	m.anchorWallMs, m.anchorClockMs, m.anchorReadings = row.WallMs, row.WallClockMs, row.Readings
-	m.nextReplay = row.NextReplay
+	m.sends.SkipIDs(row.NextReplay)
 	m.due.Restore(row.NextDue)
 	m.presence.Restore(row.FirstStatus, row.Statuses)
 	m.loadedBackup, m.erasedIndex = row.Loaded, row.ErasedIndex
@@ -113,7 +114,7 @@ func (r *restorer) restore(scan func(bucket string, fn func(k, v []byte) error) 
 		{statefile.BucketSessions, r.sessionRow},
 		{statefile.BucketDue, func(k, v []byte) error { return m.due.RestoreRow(k, v, r.bodies) }},
 		{statefile.BucketRetained, func(k, v []byte) error { return m.retained.RestoreRow(k, v, r.bodies) }},
-		{statefile.BucketCached, func(_, v []byte) error { return m.cache.restoreRow(v, r.bodies) }},
+		{statefile.BucketCached, func(_, v []byte) error { return m.sends.Cache().RestoreRow(v, r.bodies) }},
 	} {
 		if err := scan(step.bucket, step.row); err != nil {
 			return fmt.Errorf("%s: %w", step.bucket, err)

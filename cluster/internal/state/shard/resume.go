@@ -24,7 +24,7 @@ func (m *machine) resumesUnchanged(s *session, c *shoalpb.Open) bool {
 // fingerprints returns those of the session's subscriptions, and the number of their latest route change. It returns none
 // if repeating a subscription could change anything, or if other commands change them, as those of a connector.
 func (s *session) fingerprints() (list []uint64, route uint64) {
-	if !mqtt.IsClient(s.client) || len(s.subs) > maxFingerprints || s.hasReplays() || s.queue.HasReceiveRules() {
+	if !mqtt.IsClient(s.client) || len(s.subs) > maxFingerprints || s.sends().IsSending() || s.queue.HasReceiveRules() {
 		return nil, 0
 	}
 	for _, sub := range s.subs {

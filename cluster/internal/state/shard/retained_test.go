@@ -203,8 +203,8 @@ func TestReplay(t *testing.T) {
 				}
 				late = nil
 			default:
-				var r Replay
-				f.m.Replays(func(x Replay) bool { r = x; return false })
+				var r PageRequest
+				f.m.Replays(func(x PageRequest) bool { r = x; return false })
 				if r.ID == 0 {
 					break
 				}
@@ -247,13 +247,13 @@ func TestReplayRespectsTheQueue(t *testing.T) {
 	for i := range 8 {
 		f.append("t", i)
 	}
-	f.m.Replays(func(r Replay) bool {
+	f.m.Replays(func(r PageRequest) bool {
 		t.Errorf("a replay with %d of 10 entries queued: %+v", f.m.Stats().Queued, r)
 		return true
 	})
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: conn, Seqs: []uint64{1, 2, 3, 4}}})
 	n := 0
-	f.m.Replays(func(r Replay) bool {
+	f.m.Replays(func(r PageRequest) bool {
 		n++
 		if r.Messages != 6 {
 			t.Errorf("room for %d messages beside 4 of 10", r.Messages)

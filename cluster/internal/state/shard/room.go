@@ -22,7 +22,7 @@ func (m *machine) applyRoom(c *shoalpb.Room) {
 	m.noteRoomMoved()
 	m.histories.SetBudget(0)
 	if c.Purge {
-		m.cache.purge()
+		m.sends.Cache().Purge()
 		m.sessions.sorted.From("", func(s *session) bool {
 			m.queues.Purge(m.handle(s))
 			return true
@@ -37,8 +37,8 @@ func (m *machine) applyRoom(c *shoalpb.Room) {
 	}
 }
 
-// HasIdleBodies reports whether the replay cache has bodies that no queue has, which Room.Purge removes.
-func (m *machine) HasIdleBodies() bool { return m.cache.holding().WorthlessHead > 0 }
+// HasIdleBodies reports whether the cache of pages has bodies that no queue has, which Room.Purge removes.
+func (m *machine) HasIdleBodies() bool { return m.sends.Cache().Holding().WorthlessHead > 0 }
 
 // RoomUsage says what a shard's queues take. It costs little, unlike Holdings.
 type RoomUsage struct {
@@ -65,12 +65,12 @@ func (m *machine) RoomUsage() RoomUsage {
 	}
 }
 
-// Holdings visits the queues and histories that have messages, in pages that begin behind after. The replay cache comes first, without
+// Holdings visits the queues and histories that have messages, in pages that begin behind after. The cache of pages comes first, without
 // a client. cost is what it has visited.
 func (m *machine) Holdings(after string, now uint64, yield func(capacity.Holding)) (place string, more bool, cost int) {
-	if after == "" && m.cache.byUse.Len() > 0 {
-		yield(m.cache.holding())
-		cost = m.cache.byUse.Len()
+	if cache := m.sends.Cache(); after == "" && cache.Len() > 0 {
+		yield(cache.Holding())
+		cost = cache.Len()
 	}
 	m.sessions.sorted.From(after, func(s *session) bool {
 		if s.client == after {

@@ -94,7 +94,7 @@ func (r memRows) outbox(t failer, m *Machine, target *shoalpb.Target, after, now
 // evict makes all messages leave memory that may, and makes sure that they did.
 func evict(t failer, m *Machine) {
 	t.Helper()
-	for m.bodies.EvictOnly(m.cache.idle, 1<<40) > 0 {
+	for m.bodies.EvictOnly(m.sends.Cache().Idle, 1<<40) > 0 {
 	}
 	for left := m.Listed(); left > 0; {
 		_, looked := m.Evict(1 << 40)

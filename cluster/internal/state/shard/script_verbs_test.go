@@ -476,7 +476,7 @@ func parsePlace(text string) (group uint32, after string) {
 // replays prints those that can go on.
 func (s *script) replays(*args) []string {
 	list := []string{}
-	s.m.Replays(func(r Replay) bool {
+	s.m.Replays(func(r PageRequest) bool {
 		list = append(list, fmt.Sprintf("%s %d %s at %d/%s room %d", r.Client, r.ID, r.Filter, r.Group, r.After, r.Messages))
 		return true
 	})

@@ -7,6 +7,7 @@ import (
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/connector"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/outbox"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
@@ -72,12 +73,11 @@ type extra struct {
 	willConn    uint64      // the connection that left the Will of a detached session
 	bid         *bid        // an Open that waits for its Confirm; nil for none
 	exchanges   []*exchange // in order of arrival
-	replays     []*replay
-	snapshots   *snapshots // nil for none
-	dropped     uint64     // messages of this incarnation that were dropped at a limit or by the access rules
-	restoredSeq uint64     // see noteRestored and applyGiveUp
-	values      uint64     // the retained messages that the owner was sent with QoS 0
+	dropped     uint64      // messages of this incarnation that were dropped at a limit or by the access rules
+	restoredSeq uint64      // see noteRestored and applyGiveUp
+	values      uint64      // the retained messages that the owner was sent with QoS 0
 
+	sends     *retainedsend.State  // nil for none
 	connector *connector.Connector // nil for a client's session
 	history   *history.History     // nil unless it is that of a history
 	readers   history.Readers      // its subscriptions to histories
@@ -128,13 +128,13 @@ func (s *session) ensureExtra() *extra {
 	return s.extra
 }
 
-// dropEmptyExtra frees the extra of a session that no longer needs it. Most have needed one for a replay.
+// dropEmptyExtra frees the extra of a session that no longer needs it. Most have needed one for its retained messages.
 func (s *session) dropEmptyExtra() {
 	x := s.extra
-	if x == nil || len(x.former)+len(x.exchanges)+len(x.replays)+x.readers.Len() > 0 {
+	if x == nil || len(x.former)+len(x.exchanges)+x.readers.Len() > 0 {
 		return
 	}
-	if x.former, x.exchanges, x.replays = nil, nil, nil; reflect.ValueOf(x).Elem().IsZero() {
+	if x.former, x.exchanges = nil, nil; reflect.ValueOf(x).Elem().IsZero() {
 		s.extra = nil
 	}
 }
@@ -307,30 +307,6 @@ func (s *session) exchange(id uint32, released bool) *exchange {
 		}
 	}
 	return nil
-}
-
-// hasReplays reports whether s has any replays.
-func (s *session) hasReplays() bool { return s.extra != nil && len(s.extra.replays) > 0 }
-
-// findReplay returns the replay with a number, nil if there is none.
-func (s *session) findReplay(id uint64) *replay {
-	if s.extra == nil {
-		return nil
-	}
-	for _, r := range s.extra.replays {
-		if r.id == id {
-			return r
-		}
-	}
-	return nil
-}
-
-// replays returns the replays of s.
-func (s *session) replays() []*replay {
-	if s.extra == nil {
-		return nil
-	}
-	return s.extra.replays
 }
 
 // dropped returns extra.dropped.

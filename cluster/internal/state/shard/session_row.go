@@ -64,10 +64,7 @@ func (x *extra) record(row *shoalpb.SessionRow) {
 	for _, r := range x.exchanges {
 		row.Received = append(row.Received, r.row())
 	}
-	for _, r := range x.replays {
-		row.Replays = append(row.Replays, r.row())
-	}
-	x.snapshots.record(row)
+	x.sends.Record(row)
 }
 
 // sessionRow restores a session.
@@ -133,10 +130,9 @@ func (r *restorer) extra(s *session, row *shoalpb.SessionRow) error {
 	if err := m.restoreExchanges(s, row.Received); err != nil {
 		return err
 	}
-	if err := m.restoreReplays(s, row.Replays); err != nil {
+	if err := m.restoreSends(s, row); err != nil {
 		return err
 	}
-	m.restoreSnapshots(s, row.Snapshots, row.SnapshotsMovedMs)
 	s.dropEmptyExtra()
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	mqtt "github.com/shoalmq/shoal/broker/session"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/logformat"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -38,8 +39,8 @@ func (f *valueFixture) ack(seqs ...uint64) {
 
 func (f *valueFixture) expectNoSnapshot() {
 	f.t.Helper()
-	if t := &f.m.snapshots; t.count+len(t.waiting)+len(t.moved) > 0 {
-		f.t.Errorf("left: %+v", t)
+	if _, hasHeld := f.m.sends.NextRelease(); hasHeld || f.m.sends.HasMoved() || f.m.sends.Holding() > 0 {
+		f.t.Errorf("%d sessions still have holds; messages: %t", f.m.sends.Holding(), hasHeld)
 	}
 }
 
@@ -85,9 +86,9 @@ func TestQoS0WaitsUntilPagesAreRead(t *testing.T) {
 		return true
 	})
 	f.propose(&shoalpb.Proposal{Live: &shoalpb.Live{Client: "s", Conn: f.conn, Message: m}})
-	f.tick(maxReplayStallMs - 1)
+	f.tick(retainedsend.MaxStallMs - 1)
 	f.ack(1)
-	f.tick(maxReplayStallMs - 1)
+	f.tick(retainedsend.MaxStallMs - 1)
 	f.restore()
 	f.expect("b0*")
 	f.ack(2)
@@ -99,10 +100,10 @@ func TestQoS0WaitsUntilPagesAreRead(t *testing.T) {
 func TestWaitingMessagesPass(t *testing.T) {
 	for name, end := range map[string]func(*valueFixture) (more string){
 		"stall": func(f *valueFixture) string {
-			if at, has := f.m.NextDeadline(); !has || at != f.m.Clock()+maxReplayStallMs {
+			if at, has := f.m.NextDeadline(); !has || at != f.m.Clock()+retainedsend.MaxStallMs {
 				f.t.Errorf("the next deadline is %d, %v at %d", at, has, f.m.Clock())
 			}
-			f.tick(maxReplayStallMs)
+			f.tick(retainedsend.MaxStallMs)
 			return ""
 		},
 		"half of a lifetime": func(f *valueFixture) string {
@@ -125,7 +126,7 @@ func TestWaitingMessagesPass(t *testing.T) {
 			return " b2"
 		},
 		"too many bytes": func(f *valueFixture) string {
-			large := strings.Repeat("x", maxWaitingBytes)
+			large := strings.Repeat("x", retainedsend.MaxHoldBytes)
 			f.plain("b", large)
 			return " " + large
 		},
@@ -151,7 +152,7 @@ func TestWaitingMessageExpires(t *testing.T) {
 	f := snapshotFixture(t, 1)
 	f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "a", Payload: []byte("a1"), Qos: 1, ExpiryMs: new(uint64(1000))}}})
 	f.plain("b", "b1")
-	f.tick(maxReplayStallMs)
+	f.tick(retainedsend.MaxStallMs)
 	f.expect("b1")
 }
 
@@ -169,7 +170,7 @@ func TestWaitingMessagesMoveWithTheirSession(t *testing.T) {
 	from.tick(50_000)
 	from.plain("a", "a1")
 	from.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 1, Slots: all, Paused: 1}})
-	from.tick(maxReplayStallMs)
+	from.tick(retainedsend.MaxStallMs)
 	page, _, _, err := from.m.Depart(all, false, Departure{}, 1<<20)
 	if err != nil {
 		t.Fatal(err)
@@ -226,7 +227,7 @@ func TestSnapshotsLoseNothing(t *testing.T) {
 				do(&shoalpb.Command{Close: &shoalpb.Close{Client: client, Conn: conns[client], Drained: true}})
 				open(client)
 			case 4:
-				f.clockMs += maxReplayStallMs / 2
+				f.clockMs += retainedsend.MaxStallMs / 2
 				propose(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 			case 5:
 				other = other.restored(rows)
@@ -242,7 +243,7 @@ func TestSnapshotsLoseNothing(t *testing.T) {
 				rt.Fatal("the replicas differ")
 			}
 		}
-		f.clockMs += maxReplayStallMs
+		f.clockMs += retainedsend.MaxStallMs
 		propose(&shoalpb.Proposal{Tick: &shoalpb.Tick{}})
 		for _, client := range clients {
 			got := map[string][]string{}

@@ -23,7 +23,7 @@ type Stats struct {
 	// all take, MemoryBytes how much those in memory take.
 	Bodies, BodyBytes, MemoryBytes int
 	// Retained counts retained messages, RetainedBytes is their total size. Replays counts
-	// sessions with replays.
+	// sessions with retained sends.
 	Retained, Replays int
 	RetainedBytes     uint64
 	// OutboxEntries counts unanswered outbox entries of all targets.
@@ -83,7 +83,7 @@ func (m *machine) Stats() Stats {
 		MemoryBytes:   memory,
 		Retained:      m.retained.Len(),
 		RetainedBytes: m.retained.Bytes(),
-		Replays:       m.replaying,
+		Replays:       m.sends.Sending(),
 		OutboxEntries: entries,
 		OutboxBytes:   bytes,
 		Due:           m.due.Len(),
@@ -152,7 +152,7 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 	add("sessions", len(m.sessions.byClient)*sessionMemory+m.sessions.nameBytes+int(total.Noted))
 	add("session_subscriptions", m.subscriptionCount*subscriptionMemory+m.readers.count*history.ReaderOverhead+m.filters.plain.Len()*filterMemory+m.filters.plain.Bytes())
 	add("session_wills", m.storedWillBytes)
-	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.cache.byUse.Len()*cachedMemory+m.spools.Memory()+
+	add("stored_messages", memory+m.bodies.Count()*bodyMemory+m.sends.Cache().Len()*cachedMemory+m.spools.Memory()+
 		(m.pool.Used()-m.pool.Packed())*queueMemory+m.pool.Packed()*packedMemory+
 		(int(total.Queued)-counted+light)*entryMemory+int(total.Heavy)*queue.HeavyBytes+m.recent.Bytes())
 	add("retained_topics", m.retained.Memory())
@@ -165,12 +165,12 @@ func (m *machine) Held(add func(kind string, bytes int)) {
 func (m *machine) DirtyRefs() int  { return m.file.Changes().Refs }
 func (m *machine) DirtyBytes() int { return m.file.Changes().Bytes + m.spools.DirtyBytes() }
 
-// Evict removes messages from memory that are in the state file: those that only the replay cache has, then the oldest. It stops
+// Evict removes messages from memory that are in the state file: those that only the cache of pages has, then the oldest. It stops
 // when it has freed about the given bytes or has done enough for one hold of the lock. It
 // returns how much it freed, and how many of the Listed messages it looked at. The owner
 // must hold its lock as for Apply.
 func (m *machine) Evict(bytes int) (freed, looked int) {
-	if freed = m.bodies.EvictOnly(m.cache.idle, bytes); freed > 0 {
+	if freed = m.bodies.EvictOnly(m.sends.Cache().Idle, bytes); freed > 0 {
 		return freed, 1
 	}
 	return m.bodies.Evict(bytes)

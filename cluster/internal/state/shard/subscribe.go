@@ -7,6 +7,7 @@ import (
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/backlog"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/history"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -17,7 +18,7 @@ import (
 // applySubscribe adds or replaces subscriptions: all of them, or none if a limit is exceeded.
 func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answer {
 	if c.Activate {
-		m.activateSubscriptions(s)
+		m.sends.Activate(s.sends())
 		return nil
 	}
 	limit := m.queues.Limits(m.handle(s)).Subscriptions
@@ -35,16 +36,16 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		return refuse(shoalpb.Code_CODE_QUOTA)
 	}
 	a := &shoalpb.SubscribeAnswer{Existed: make([]bool, len(c.Subscriptions))}
-	if s.hasReplays() { // end them in one pass; beginReplay would search for each
+	if s.sends().IsSending() { // end them in one pass; beginSend would search for each
 		restarted := make(map[string]bool, len(c.Replay))
 		for i, want := range c.Subscriptions[:min(len(c.Replay), len(c.Subscriptions))] {
 			restarted[want.Filter] = restarted[want.Filter] || c.Replay[i] != 0 && want.RetainHandling == 0
 		}
 		m.touch(s)
-		m.endReplays(s, func(sub *subscription) bool { return restarted[sub.filter.name] })
+		m.endSends(s, func(filter string) bool { return restarted[filter] })
 	}
 	var added []string
-	firstReplay, isSnapshot := m.nextReplay+1, false
+	firstSend, sendsToNew := m.sends.LastID()+1, false
 	for i, want := range c.Subscriptions {
 		if history.IsReader(want) {
 			a.Existed[i] = m.setReader(s, want)
@@ -59,14 +60,14 @@ func (m *machine) applySubscribe(s *session, c *shoalpb.Subscribe) *shoalpb.Answ
 		if c.RetainedFirst && !a.Existed[i] {
 			added = append(added, sub.filter.name)
 		}
-		if m.queues.Subscribed(m.handle(s), want); i < len(c.Replay) {
-			if r := m.beginReplay(s, sub, want.RetainHandling, existed, c.Replay[i]); r != nil {
-				r.pending, isSnapshot = c.Pending && !a.Existed[i], isSnapshot || !a.Existed[i]
-			}
+		m.queues.Subscribed(m.handle(s), want)
+		if i < len(c.Replay) && c.Replay[i] != 0 && retainedsend.IsWanted(want, existed) {
+			m.beginSend(sub, retainedsend.Start{Group: c.Replay[i], Existed: existed, Pending: c.Pending && !a.Existed[i]})
+			sendsToNew = sendsToNew || !a.Existed[i]
 		}
 	}
-	if isSnapshot && c.RetainedFirst && m.roleOf(s) == backlog.Client {
-		m.beginSnapshot(s, added, firstReplay)
+	if sendsToNew && c.RetainedFirst && m.roleOf(s) == backlog.Client {
+		m.sends.BeginHold(s.sends(), added, firstSend)
 	}
 	return &shoalpb.Answer{Subscribe: a}
 }
@@ -137,7 +138,7 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 		m.changeFilter(sub.filter, func(f *filter) {
 			f.count(sub.options.qos(), ^uint32(0))
 			f.count(options.qos(), 1)
-			sub.options = options | sub.options&optReplays
+			sub.options = options
 		})
 	} else {
 		m.changeFilter(m.filters.findOrAdd(want.Filter), func(f *filter) {
@@ -146,6 +147,9 @@ func (m *machine) setSubscription(s *session, want *shoalpb.Subscription) (sub *
 		m.countSubscription(s, want.Filter, 1)
 	}
 	s.subs[i].setIdentifier(want.Identifier)
+	if s.sends().Has(want.Filter) {
+		s.sends().Replace(s.subs[i].forSend())
+	}
 	return s.subs[i], existed
 }
 
@@ -258,13 +262,13 @@ func (m *machine) sendAllRoutes() {
 func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.Answer {
 	a := &shoalpb.UnsubscribeAnswer{Existed: make([]bool, len(c.Filters))}
 	var left []string // Shared Subscriptions
-	if s.hasReplays() {
+	if s.sends().IsSending() {
 		gone := make(map[string]bool, len(c.Filters))
 		for _, name := range c.Filters {
 			gone[name] = true
 		}
 		m.touch(s)
-		m.endReplays(s, func(sub *subscription) bool { return gone[sub.filter.name] })
+		m.endSends(s, func(filter string) bool { return gone[filter] })
 	}
 	for n, name := range c.Filters {
 		var i int
@@ -299,9 +303,9 @@ func (m *machine) applyUnsubscribe(s *session, c *shoalpb.Unsubscribe) *shoalpb.
 	return &shoalpb.Answer{Unsubscribe: a}
 }
 
+// removeSubscription removes one that has no retained send.
 func (m *machine) removeSubscription(sub *subscription) {
 	m.countSubscription(sub.session, sub.filter.name, -1)
-	m.endReplay(sub.session, sub)
 	m.changeFilter(sub.filter, func(f *filter) {
 		if f.remove(sub); isShared(f.name) {
 			m.shares.Leave(f.name, sub.session.client)
@@ -311,7 +315,7 @@ func (m *machine) removeSubscription(sub *subscription) {
 
 // unsubscribeAll removes all subscriptions of a session.
 func (m *machine) unsubscribeAll(s *session) {
-	m.endReplays(s, func(*subscription) bool { return true })
+	m.endSends(s, func(string) bool { return true })
 	for _, sub := range s.subs {
 		m.removeSubscription(sub)
 	}

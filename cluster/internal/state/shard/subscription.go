@@ -27,8 +27,6 @@ const (
 	optNoLocal           options = 1 << 2
 	optRetainAsPublished options = 1 << 3
 	optRetainHandling            = 4 // a shift, not a mask
-	// optReplays is not an MQTT option: it marks a subscription that has a replay.
-	optReplays options = 1 << 6
 )
 
 func optionsOf(s *shoalpb.Subscription) options {

@@ -159,9 +159,9 @@ func randomWithTails(t *testing.T, more func(*world, *replica) []*shoalpb.Propos
 		w.loading = func() *modelLoading { return nil }
 		w.replays = func() (list []*shoalpb.Page) {
 			for _, client := range []string{"c0", "c1", "c2"} {
-				if s := m.sessions.byClient[client]; s != nil && s.hasReplays() {
-					x := s.extra.replays[0]
-					list = append(list, &shoalpb.Page{Client: client, Replay: x.id, Group: x.group, After: x.after})
+				if rows := sendRows(m.sessions.byClient[client]); len(rows) > 0 {
+					x := rows[0]
+					list = append(list, &shoalpb.Page{Client: client, Replay: x.Id, Group: x.Group, After: x.After})
 				}
 			}
 			return list

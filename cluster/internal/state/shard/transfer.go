@@ -94,7 +94,7 @@ func (m *machine) removeTransferred(s *session) {
 		delete(m.withFormer, s)
 	}
 	m.unsubscribeAll(s)
-	m.discardSnapshots(s)
+	m.sends.DiscardHolds(s.sends())
 	m.deleteHistoryOf(s)
 	m.queues.Transfer(m.handle(s))
 	m.setWill(s, nil)

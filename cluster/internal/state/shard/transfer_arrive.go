@@ -126,20 +126,16 @@ func (a *arrival) addSession(row *shoalpb.SessionRow) {
 		m.restoreSubscription(s, sub)
 	}
 	for _, r := range row.Replays {
-		m.nextReplay = max(m.nextReplay, r.Id)
+		m.sends.SkipIDs(r.Id)
 	}
 	row.SnapshotsMovedMs = a.localTime(row.SnapshotsMovedMs)
 	for _, x := range row.Snapshots {
-		m.nextReplay = max(m.nextReplay, x.LastReplay)
+		m.sends.SkipIDs(x.LastReplay)
 		for _, c := range x.Waiting {
 			c.AtMs = a.localTime(c.AtMs)
 		}
 	}
 	_ = a.restorer.extra(s, row) // Check has found nothing that could be an error here
-	if s.hasReplays() {
-		for _, r := range s.extra.replays {
-			r.live.Unnumber()
-		}
-	}
+	s.sends().ForgetBodyNumbers()
 	m.scheduleDeadline(s)
 }

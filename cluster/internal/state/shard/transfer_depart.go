@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/body"
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	"github.com/shoalmq/shoal/cluster/internal/state/shard/statefile"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
@@ -165,7 +166,7 @@ func (d *departure) addMessage(b *body.Body) {
 		return
 	}
 	d.included[b.Seq] = true
-	if b.Refs() > 1 && b.Size >= minCachedBytes && b.Bytes() <= d.sharedRoom {
+	if b.Refs() > 1 && b.Size >= retainedsend.MinCachedBytes && b.Bytes() <= d.sharedRoom {
 		d.sharedRoom -= b.Bytes()
 	} else {
 		d.room -= b.Bytes()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/shoalmq/shoal/cluster/internal/state/shard/internal/retainedsend"
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
@@ -40,14 +41,14 @@ func BenchmarkReplays(b *testing.B) {
 			continue
 		}
 		page := &shoalpb.Page{Client: c, Replay: uint64(i) + 1, Group: 1, NextGroup: 1, NextAfter: "r/z"}
-		for n := range firstReplayFill/2 + 1 {
+		for n := range retainedsend.FirstFill/2 + 1 {
 			page.Messages = append(page.Messages, &shoalpb.Message{Topic: fmt.Sprint("r/", n), Payload: []byte("x"), Qos: 1})
 		}
 		f.propose(&shoalpb.Proposal{Page: page})
 	}
 	for b.Loop() {
 		found := 0
-		f.m.Replays(func(Replay) bool {
+		f.m.Replays(func(PageRequest) bool {
 			found++
 			return true
 		})

@@ -91,7 +91,7 @@ func TestManyReplaysEnd(t *testing.T) {
 	if n := inMessages(t, took); n > 40_000 { // usually 5,000
 		t.Errorf("SUBSCRIBE takes as long as %d messages", n)
 	}
-	if n := len(f.m.sessions.byClient["s"].extra.replays); n != 10_000 {
+	if n := len(sendRows(f.m.sessions.byClient["s"])); n != 10_000 {
 		t.Errorf("the session has %d replays", n)
 	}
 }
