@@ -69,9 +69,9 @@ func BenchmarkDurable(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "msg/s")
 }
 
-// BenchmarkReplay replays 100,000 retained messages of 64 bytes to one durable
+// BenchmarkRetainedSend sends 100,000 retained messages of 64 bytes to one durable
 // session after another, over three nodes in this process.
-func BenchmarkReplay(b *testing.B) {
+func BenchmarkRetainedSend(b *testing.B) {
 	c := newMeasured(b, 3, 6)
 	const topics = 100_000
 	w := c.nodes["n1"].open(b, "w", true, 0)

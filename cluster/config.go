@@ -159,7 +159,7 @@ type Config struct {
 type NetHooks struct {
 	// Fault is called for every raft message.
 	Fault raftnet.Fault
-	// Step, if not nil, is called before a page of a replay is proposed ("page"), and by the
+	// Step, if not nil, is called before a page of a retained send is proposed ("page"), and by the
 	// directory's leader before each step of moving a shard's replica.
 	Step func(ctx context.Context, what string)
 	// Dial replaces the TCP dial.

@@ -11,9 +11,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestScenarioReplayComesBack: a page of retained messages has been read, and then the session's queue is full, so it
+// TestScenarioRetainedSendComesBack: a page of retained messages has been read, and then the session's queue is full, so it
 // loses the messages of a topic in the page and of a new one. It gets the last value of both, once.
-func TestScenarioReplayComesBack(t *testing.T) {
+func TestScenarioRetainedSendComesBack(t *testing.T) {
 	skipIfShort(t)
 	worldtest.Run(t, func(t *testing.T) {
 		c := newCluster(t, 3, 2)
@@ -54,7 +54,7 @@ func TestScenarioReplayComesBack(t *testing.T) {
 		}
 		waitFor("the queue is empty", func(s shard.Stats) bool { return s.Queued == 0 })
 		close(gate.open)
-		waitFor("the replay is over", func(s shard.Stats) bool { return s.Queued == 0 && s.Replays == 0 })
+		waitFor("the retained send is over", func(s shard.Stats) bool { return s.Queued == 0 && s.RetainedSends == 0 })
 		for topic, want := range map[string]string{"t/a": "a2", "t/b": "b1", "t/c": "c1"} {
 			if got := in.payloadsOf(topic); len(got) != 1 || got[0] != want {
 				t.Errorf("of %s the client gets %v, want %s", topic, got, want)

@@ -189,7 +189,7 @@ func testScenarioRecorded(t *testing.T, size int) {
 	}
 }
 
-// gate stops pages of replays before they are proposed, from one on.
+// gate stops pages of retained sends before they are proposed, from one on.
 type gate struct {
 	pages atomic.Int64
 	stop  int64 // the first page that stops; 0 for none
@@ -215,15 +215,15 @@ func (c *testCluster) gateAt(page int64) *gate {
 	return g
 }
 
-// TestScenarioReplayKills: a replay of thousands of topics to a durable session
+// TestScenarioRetainedSendKills: a retained send of thousands of topics to a durable session
 // goes on when the leader of its shard is killed in the middle, and the node of
 // its connection later: each topic once, with consecutive numbers.
-func TestScenarioReplayKills(t *testing.T) {
+func TestScenarioRetainedSendKills(t *testing.T) {
 	skipIfShort(t)
-	testScenarioReplayKills(t, 3)
+	testScenarioRetainedSendKills(t, 3)
 }
 
-func testScenarioReplayKills(t *testing.T, size int) {
+func testScenarioRetainedSendKills(t *testing.T, size int) {
 	worldtest.Run(t, func(t *testing.T) {
 		const topics = 15_000 // more pages than are waited for
 		c := newSized(t, size, 2)
@@ -282,17 +282,17 @@ func testScenarioReplayKills(t *testing.T, size int) {
 	})
 }
 
-// TestScenarioReplayLive: what is published retained between the reading of a
+// TestScenarioRetainedSendLive: what is published retained between the reading of a
 // page and its commit comes live, and nothing older after it; the others of the
 // page come.
 //
 //test:race
-func TestScenarioReplayLive(t *testing.T) {
+func TestScenarioRetainedSendLive(t *testing.T) {
 	skipIfShort(t)
-	testScenarioReplayLive(t, 3)
+	testScenarioRetainedSendLive(t, 3)
 }
 
-func testScenarioReplayLive(t *testing.T, size int) {
+func testScenarioRetainedSendLive(t *testing.T, size int) {
 	worldtest.Run(t, func(t *testing.T) {
 		c := newSized(t, size, 2)
 		w := c.at("n1").open(t, "w", true, 0)
@@ -314,7 +314,7 @@ func testScenarioReplayLive(t *testing.T, size int) {
 			return nil
 		})
 		eventually(t, "the replay ends", func() error {
-			if c.stats(c.node("n1").view.ShardOf("sub")).Replays > 0 {
+			if c.stats(c.node("n1").view.ShardOf("sub")).RetainedSends > 0 {
 				return errors.New("it goes on")
 			}
 			return nil

@@ -1331,7 +1331,7 @@ type ConnectorOverlap struct {
 	// begin is the history just before the subscriptions were made, and begin_at the shard's clock when they were.
 	Begin   *HistoryMark `protobuf:"bytes,1,opt,name=begin,proto3" json:"begin,omitempty"`
 	BeginAt uint64       `protobuf:"varint,2,opt,name=begin_at,json=beginAt,proto3" json:"begin_at,omitempty"`
-	// copies have one number for each message of the subscriptions: see cluster/internal/state/shard/connector_overlap.go.
+	// copies have one number for each message of the subscriptions: see cluster/internal/state/shard/internal/connector/overlap.go.
 	Copies        []uint64 `protobuf:"fixed64,3,rep,packed,name=copies,proto3" json:"copies,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

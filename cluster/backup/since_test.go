@@ -158,8 +158,8 @@ func TestRestoredSeq(t *testing.T) {
 	}
 }
 
-// TestReplayWaitsForRestore: a session had not got all retained messages. It would miss those that are loaded after it.
-func TestReplayWaitsForRestore(t *testing.T) {
+// TestRetainedSendWaitsForRestore: a session had not got all retained messages. It would miss those that are loaded after it.
+func TestRetainedSendWaitsForRestore(t *testing.T) {
 	t.Parallel()
 	from := newShards(t, 1)
 	conn, _ := from.open("c", 3600, nil)
@@ -168,7 +168,7 @@ func TestReplayWaitsForRestore(t *testing.T) {
 	}})
 	file, to := from.backup(t), newShards(t, 1)
 	replays := func() (n int) {
-		to[0].m.Replays(func(shard.PageRequest) bool { n++; return true })
+		to[0].m.NextPages(func(shard.PageRequest) bool { n++; return true })
 		return n
 	}
 	if err := to.restore(t, file, 3); !errors.Is(err, errInterrupted) || replays() != 0 {

@@ -32,8 +32,8 @@ type subscriber struct {
 	isMember atomic.Bool
 	// pubrecs collects the entries of Release in the same way.
 	pubrecs *pubrecBatch
-	// replay is not nil while a replay of retained messages may be running.
-	replay *replayState
+	// retained is not nil while a retained send may be running.
+	retained *sendWait
 }
 
 // Fetch implements session.Link. The connection may have closed just before.

@@ -49,7 +49,7 @@ func (k *resumedSubscriptions) repeat(r *subscribeRequest) bool {
 	}
 	n := k.link.proc.N
 	var filters []string
-	for i, group := range n.Replays(r.subs) {
+	for i, group := range n.SendGroups(r.subs) {
 		if group != 0 && r.subs[i].RetainHandling == 0 { // 1 asks only if the subscription is new
 			filters = append(filters, r.subs[i].Filter)
 		}

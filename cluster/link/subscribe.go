@@ -14,23 +14,23 @@ import (
 )
 
 // subscribeRequest is a SUBSCRIBE of a durable session. Its SUBACK waits for four things in turn: the answer
-// of the shard, the visibility of the routes, the activation of new subscriptions, and the replay of retained
+// of the shard, the visibility of the routes, the activation of new subscriptions, and the retained send of retained
 // messages. Each step owns it until it starts the next.
 type subscribeRequest struct {
-	link     *Link
-	subs     []*shoalpb.Subscription // nil once they are sent
-	searched time.Duration           // how long it has waited in resumedSubscriptions
-	replays  bool                    // some subscription gets retained messages
-	noSpace  bool                    // there is no disk space or memory for new subscriptions
-	pending  bool                    // new subscriptions match nothing until they are activated
-	done     func(existed []bool, err error)
-	existed  []bool    // taken from the shard's answer
-	once     sync.Once // makes acknowledge act only once
+	link         *Link
+	subs         []*shoalpb.Subscription // nil once they are sent
+	searched     time.Duration           // how long it has waited in resumedSubscriptions
+	getsRetained bool                    // some subscription gets retained messages
+	noSpace      bool                    // there is no disk space or memory for new subscriptions
+	pending      bool                    // new subscriptions match nothing until they are activated
+	done         func(existed []bool, err error)
+	existed      []bool    // taken from the shard's answer
+	once         sync.Once // makes acknowledge act only once
 }
 
-// replayState has the SUBACKs that wait for the end of a replay. The lock of the subscriber guards it.
-type replayState struct {
-	unanswered int // SUBSCRIBEs with a replay that the shard has not answered
+// sendWait has the SUBACKs that wait for the end of a retained send. The lock of the subscriber guards it.
+type sendWait struct {
+	unanswered int // SUBSCRIBEs with a retained send that the shard has not answered
 	waiting    []*subscribeRequest
 }
 
@@ -46,17 +46,17 @@ func (l *Link) Subscribe(subs []*shoalpb.Subscription, done func(existed []bool,
 func (r *subscribeRequest) send() {
 	l := r.link
 	n, s := l.proc.N, &l.durable.subscriber
-	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: r.subs, Replay: n.Replays(r.subs)}
-	r.subs, r.replays = nil, slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
-	if r.replays {
+	c := &shoalpb.Subscribe{Client: l.client, Conn: l.conn, Subscriptions: r.subs, Replay: n.SendGroups(r.subs)}
+	r.subs, r.getsRetained = nil, slices.ContainsFunc(c.Replay, func(group uint32) bool { return group != 0 })
+	if r.getsRetained {
 		s.mu.Lock()
-		if s.replay == nil {
-			s.replay = new(replayState)
+		if s.retained == nil {
+			s.retained = new(sendWait)
 		}
-		s.replay.unanswered++
+		s.retained.unanswered++
 		s.mu.Unlock()
 	}
-	c.Pending, c.RetainedFirst = r.replays, r.replays
+	c.Pending, c.RetainedFirst = r.getsRetained, r.getsRetained
 	c.NoSpace = n.Config.Space.IsFull(l.shard()) || n.Scarce.Load()
 	r.noSpace, r.pending = c.NoSpace, c.Pending
 	l.proc.InRound(l.slot, batching.Subscribe, &outbound.Command{
@@ -67,9 +67,9 @@ func (r *subscribeRequest) send() {
 // answered handles the shard's answer, and waits until the routes are visible on every node.
 func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 	l, s := r.link, &r.link.durable.subscriber
-	if r.replays {
+	if r.getsRetained {
 		s.mu.Lock()
-		s.replay.unanswered--
+		s.retained.unanswered--
 		s.mu.Unlock()
 	}
 	switch err = commandError(a, err); {
@@ -86,7 +86,7 @@ func (r *subscribeRequest) answered(_ uint64, a *shoalpb.Answer, err error) {
 	l.proc.N.View.Visible.Await(routing.Source{Group: l.shard()}, a.Subscribe.Route, r.activate)
 }
 
-// activate lets the new subscriptions match, now that every node has their routes. The notice that a replay has ended cannot
+// activate lets the new subscriptions match, now that every node has their routes. The notice that a retained send has ended cannot
 // stand in for this: it may be about an earlier one.
 func (r *subscribeRequest) activate(err error) {
 	l := r.link
@@ -103,48 +103,48 @@ func (r *subscribeRequest) activate(err error) {
 }
 
 // visible waits until all retained messages of the session's subscriptions are delivered, but at most for
-// outbound.ReplayPatience. So SUBACK usually follows a short replay, and messages that are published after it
+// outbound.RetainedPatience. So SUBACK usually follows a short retained send, and messages that are published after it
 // come as live messages.
 func (r *subscribeRequest) visible(err error) {
 	l, s := r.link, &r.link.durable.subscriber
 	closed := l.isClosed()
 	s.mu.Lock()
-	if err != nil || s.replay == nil || closed {
+	if err != nil || s.retained == nil || closed {
 		s.mu.Unlock()
 		r.done(r.existed, err)
 		return
 	}
-	s.replay.waiting = append(s.replay.waiting, r)
+	s.retained.waiting = append(s.retained.waiting, r)
 	s.mu.Unlock()
-	l.proc.Feed(l.shard()).AskReplayed(l.client, l.conn)
-	time.AfterFunc(outbound.ReplayPatience-r.searched, r.acknowledge)
+	l.proc.Feed(l.shard()).AskRetainedSent(l.client, l.conn)
+	time.AfterFunc(outbound.RetainedPatience-r.searched, r.acknowledge)
 }
 
-// acknowledge ends the wait for the replay. Both the notice and the timer call it.
+// acknowledge ends the wait for the retained send. Both the notice and the timer call it.
 func (r *subscribeRequest) acknowledge() { r.once.Do(func() { r.done(r.existed, nil) }) }
 
-// IsReplaying reports whether a replay of retained messages may be running.
-func (l *Link) IsReplaying() bool {
+// AwaitsRetained reports whether a retained send may be running.
+func (l *Link) AwaitsRetained() bool {
 	s := &l.durable.subscriber
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.replay != nil
+	return s.retained != nil
 }
 
-// Replayed handles the notice that all retained messages of the session's subscriptions are delivered. It
+// RetainedSent handles the notice that all retained messages of the session's subscriptions are delivered. It
 // ignores the notice while a SUBSCRIBE is unanswered, because the notice may be older than that subscription.
 // subscribeRequest.visible asks for it again.
-func (l *Link) Replayed() {
+func (l *Link) RetainedSent() {
 	s := &l.durable.subscriber
 	s.mu.Lock()
-	replay := s.replay
-	if replay == nil || replay.unanswered > 0 {
+	wait := s.retained
+	if wait == nil || wait.unanswered > 0 {
 		s.mu.Unlock()
 		return
 	}
-	s.replay = nil
+	s.retained = nil
 	s.mu.Unlock()
-	for _, r := range replay.waiting {
+	for _, r := range wait.waiting {
 		r.acknowledge()
 	}
 }

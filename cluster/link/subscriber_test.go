@@ -94,9 +94,9 @@ func TestLazyAckWindow(t *testing.T) {
 	}
 }
 
-// TestSubackWaitsForReplay: a short replay of retained messages comes before SUBACK. A long one
+// TestSubackWaitsForRetainedSend: a short retained send comes before SUBACK. A long one
 // does not delay it for ever.
-func TestSubackWaitsForReplay(t *testing.T) {
+func TestSubackWaitsForRetainedSend(t *testing.T) {
 	subscribed := &shoalpb.Answer{Subscribe: &shoalpb.SubscribeAnswer{Existed: []bool{true}}}
 	for _, tc := range []struct {
 		name   string
@@ -111,17 +111,17 @@ func TestSubackWaitsForReplay(t *testing.T) {
 		{"an answer of another kind", true, nil, nil, "[] " + session.ErrUnavailable.Error(), 0},
 		{"the replay ends", true, subscribed, func(l *Link) {
 			time.Sleep(time.Second)
-			l.Replayed()
-			l.Replayed() // the notice may come again
+			l.RetainedSent()
+			l.RetainedSent() // the notice may come again
 		}, "[true] <nil>", time.Second},
-		{"the replay is long", true, subscribed, func(*Link) { time.Sleep(outbound.ReplayPatience) }, "[true] <nil>", outbound.ReplayPatience},
+		{"the replay is long", true, subscribed, func(*Link) { time.Sleep(outbound.RetainedPatience) }, "[true] <nil>", outbound.RetainedPatience},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				x := newRig(t)
 				c, l := x.connected("c")
 				if tc.replay {
-					l.durable.subscriber.replay = &replayState{}
+					l.durable.subscriber.retained = &sendWait{}
 				}
 				begun, took := time.Now(), time.Duration(0)
 				l.Subscribe([]*shoalpb.Subscription{{Filter: "f", RetainHandling: 2}}, func(existed []bool, err error) {
@@ -238,7 +238,7 @@ func TestSubscribeWithoutSpace(t *testing.T) {
 	})
 }
 
-// TestNoticeBeforeAnswer: a notice that no replay is under way may be older than the subscription. SUBACK then waits for
+// TestNoticeBeforeAnswer: a notice that no retained send is under way may be older than the subscription. SUBACK then waits for
 // the next one.
 func TestNoticeBeforeAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -248,14 +248,14 @@ func TestNoticeBeforeAnswer(t *testing.T) {
 		if len(x.commands()) != 1 {
 			t.Fatal("the shard has got no subscription")
 		}
-		l.Replayed()
+		l.RetainedSent()
 		x.answer(&shoalpb.Answer{Subscribe: &shoalpb.SubscribeAnswer{Existed: []bool{false}}})
 		if list := x.commands(); len(list) != 1 || !list[0].Subscribe.GetActivate() {
 			t.Fatalf("the shard gets %v, want the activation", list)
 		}
 		x.answer()
 		x.got(c, "after an early notice", "")
-		l.Replayed()
+		l.RetainedSent()
 		x.got(c, "after the replay", "[false] <nil>")
 	})
 }

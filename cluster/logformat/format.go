@@ -37,8 +37,8 @@ const PreviousRelease = "0.9.0"
 //   - QoS 2: PUBREC of a retained message waits for all targets, and refuses the message if its
 //     register is full. A publisher that has lost its state may reuse a Packet Identifier, also with
 //     DUP 1.
-//   - Replays of retained messages: they read all shards in one order. A live message takes the place
-//     of the retained one and keeps its QoS, unless it is the client's own with No Local. A replay
+//   - Retained sends: they read all shards in one order. A live message takes the place
+//     of the retained one and keeps its QoS, unless it is the client's own with No Local. A retained send
 //     brings the live messages that the queue has dropped.
 //   - Shared Subscriptions: members pass on messages that they may not receive. A QoS 2 message for a
 //     member at a dead process goes to another member if the first has QoS 1 or cannot have got it.
@@ -58,7 +58,7 @@ const FormatTaken = 12
 //     guaranteed room, and the longest queues drop messages when it is reached.
 //   - Shared Subscriptions: routes name the members and count those that are behind. The backlog of a
 //     connected member may go to others.
-//   - Order: a new connection waits for its client's QoS 2 messages in the outbox, and a replay is
+//   - Order: a new connection waits for its client's QoS 2 messages in the outbox, and a retained send is
 //     complete even if its queue overflows.
 //   - Subscriptions with a Subscription Identifier may get their own copies of a message.
 //   - Shards keep the sessions of connectors, and entries have their leader's wall time.
@@ -83,7 +83,7 @@ const FormatLosses = 14
 //
 //   - Operators may end a session on the condition that its client has been offline for some time.
 //   - A message that stays unacknowledged holds up no later one. Operators may give up the oldest message of a queue.
-//   - A subscription that exists already gets live messages with RETAIN 0, also during a replay.
+//   - A subscription that exists already gets live messages with RETAIN 0, also during a retained send.
 //   - A history remembers where its offsets have jumped, and its readers count for the limits of subscriptions.
 //   - A history from a backup keeps what the nodes have declared for it: LoadHistory.keeps_declared.
 //   - Heads, tails and histories share one account of the disks, and the shard's leader says who pays for it. The limit
@@ -104,7 +104,7 @@ const FormatRoom = 15
 
 // FormatLastWord adds:
 //
-//   - A replay leaves out a topic whose latest live message had no RETAIN.
+//   - A retained send leaves out a topic whose latest live message had no RETAIN.
 //   - Retained messages are queued for connected sessions even with QoS 0.
 //   - A process keeps its routes through its grace, and learns with its claim what it has missed.
 //   - A connector whose history or filters change first reads what the former ones have selected.
@@ -121,9 +121,9 @@ const FormatLastWord = 16
 //   - A connector may begin at an offset of its history.
 //   - A history may name the device and the time in its messages.
 //   - Live messages of QoS 0 never enter a client's queue. Retained ones are numbered for each connection, and a leader sends
-//     again what a node lacks. The QoS 0 entries of replays count for no limit of queues.
+//     again what a node lacks. The QoS 0 entries of retained sends count for no limit of queues.
 //   - A leader may skip a batch whose messages reach only offline subscribers with QoS 0.
-//   - A shard caches the large messages of a replay's pages, and later pages refer to their bodies.
+//   - A shard caches the large messages of a retained send's pages, and later pages refer to their bodies.
 //   - The target of an outbox remembers the history of its source, and resumes the stream if one of them has gone back in time.
 //   - A removed node may be readmitted, and a drain says whether a program has ordered it.
 //   - A connection has a share window, which bounds what its shard releases to it of Shared Subscriptions.

@@ -139,7 +139,7 @@ var shardMetrics = []metricDef[*shardState]{
 	gauge("shoal_shard_outbox_entries", "Unanswered outbox entries in this replica.", func(s *shardState) float64 { return float64(s.OutboxEntries) }),
 	gauge("shoal_shard_retained_messages", "Retained messages of the topics in this replica.", func(s *shardState) float64 { return float64(s.Retained) }),
 	gauge("shoal_shard_retained_bytes", "Size of the retained messages in this replica: topics, payloads, properties and publishers.", func(s *shardState) float64 { return float64(s.RetainedBytes) }),
-	gauge("shoal_shard_replaying_sessions", "Persistent sessions in this replica that still have retained messages to receive.", func(s *shardState) float64 { return float64(s.Replays) }),
+	gauge("shoal_shard_replaying_sessions", "Persistent sessions in this replica that still have retained messages to receive.", func(s *shardState) float64 { return float64(s.RetainedSends) }),
 	gauge("shoal_shard_due_messages", "Wills and re-dispatched messages in this replica that wait to be matched.", func(s *shardState) float64 { return float64(s.Due) }),
 }
 

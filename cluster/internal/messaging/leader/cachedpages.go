@@ -47,15 +47,15 @@ func (c *carriedTopics) claim(topics []string) (release func(), busy <-chan stru
 }
 
 // shorten returns the pages as they should be proposed. The caller must call release when they are committed, or have failed.
-func (rp *replayer) shorten(ctx context.Context, pages ...*shoalpb.Page) (short []*shoalpb.Page, release func()) {
+func (rs *retainedSender) shorten(ctx context.Context, pages ...*shoalpb.Page) (short []*shoalpb.Page, release func()) {
 	for waits := 0; ; waits++ {
-		short, carried := rp.referAll(pages)
+		short, carried := rs.referAll(pages)
 		if len(carried) == 0 || waits == maxCarriedWaits {
 			return short, func() {}
 		}
-		release, busy := rp.carried.claim(carried)
+		release, busy := rs.carried.claim(carried)
 		if busy == nil {
-			short, _ = rp.referAll(pages) // another page may have been committed just before the claim
+			short, _ = rs.referAll(pages) // another page may have been committed just before the claim
 			return short, release
 		}
 		select {
@@ -66,9 +66,9 @@ func (rp *replayer) shorten(ctx context.Context, pages ...*shoalpb.Page) (short 
 	}
 }
 
-func (rp *replayer) referAll(pages []*shoalpb.Page) (short []*shoalpb.Page, carried []string) {
+func (rs *retainedSender) referAll(pages []*shoalpb.Page) (short []*shoalpb.Page, carried []string) {
 	for _, page := range pages {
-		p, topics := rp.refer(page)
+		p, topics := rs.refer(page)
 		short, carried = append(short, p), append(carried, topics...)
 	}
 	return short, carried
@@ -76,7 +76,7 @@ func (rp *replayer) referAll(pages []*shoalpb.Page) (short []*shoalpb.Page, carr
 
 // refer returns page with references in place of the messages that the shard has cached, and the topics of the others that
 // the shard would cache. It does not change page.
-func (rp *replayer) refer(page *shoalpb.Page) (short *shoalpb.Page, carried []string) {
+func (rs *retainedSender) refer(page *shoalpb.Page) (short *shoalpb.Page, carried []string) {
 	if len(page.Messages) == 0 {
 		return page, nil
 	}
@@ -87,8 +87,8 @@ func (rp *replayer) refer(page *shoalpb.Page) (short *shoalpb.Page, carried []st
 	}
 	var candidates []candidate
 	var evicted []uint64
-	rp.shard.replica.Read(func(m *Machine) {
-		m.Cached(page, max(rp.shard.replica.Clock().Now(), m.Clock()), func(i int, number uint64, cached *shoalpb.Message) {
+	rs.shard.replica.Read(func(m *Machine) {
+		m.Cached(page, max(rs.shard.replica.Clock().Now(), m.Clock()), func(i int, number uint64, cached *shoalpb.Message) {
 			if candidates = append(candidates, candidate{i, number, cached}); number != 0 && cached == nil {
 				evicted = append(evicted, number)
 			}
@@ -96,7 +96,7 @@ func (rp *replayer) refer(page *shoalpb.Page) (short *shoalpb.Page, carried []st
 	})
 	var loaded map[uint64]storedMessage
 	if len(evicted) > 0 {
-		loaded = rp.shard.loadMessages(evicted)
+		loaded = rs.shard.loadMessages(evicted)
 	}
 	short = page
 	for _, c := range candidates {

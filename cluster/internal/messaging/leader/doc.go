@@ -18,7 +18,7 @@
 //   - outboxes sends QoS 2 messages and Wills on to other shards and to processes.
 //   - dispatcher finds the targets of due messages, such as Wills.
 //   - announcer tells subscribers which clients have connected and disconnected.
-//   - replayer sends retained messages to new subscriptions.
+//   - retainedSender sends retained messages to new subscriptions.
 //   - historyReaders fills the queues of sessions that subscribe to a history.
 //   - reliever moves the backlog of a member of a Shared Subscription to other members.
 //   - ownership tells new connections when the former owners of their sessions have ended.

@@ -17,7 +17,7 @@ func TestCopiesOfQoS0AmongRetained(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		limits := shard.FirstLimits
 		limits.SeparateCopies = true
-		x := newRig(t, func(_ *rig, c *Config) { // routes never become visible, so the replay does not begin
+		x := newRig(t, func(_ *rig, c *Config) { // routes never become visible, so the retained send does not begin
 			c.Limits = func(uint32, uint32) shard.Limits { return limits }
 		})
 		clustertest.Eventually(t, "the shard has the limits", func() (set bool) {

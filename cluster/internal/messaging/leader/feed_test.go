@@ -361,7 +361,7 @@ func TestMissingInFirstPart(t *testing.T) {
 // order.
 func TestQoS0AmongRetained(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
-		x := newRig(t) // routes never become visible, so the replay does not begin
+		x := newRig(t) // routes never become visible, so the retained send does not begin
 		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 		x.send("a", &shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 			Client: "c", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "t/#", Qos: 1}, {Filter: "u", Qos: 1}}, Replay: []uint32{1, 0},

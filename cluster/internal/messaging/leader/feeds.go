@@ -87,7 +87,7 @@ func (fs *feeds) handleRequest(feed *nodeFeed, r *shoalpb.FeedRequest) (taken bo
 	feed.mu.Unlock()
 	fs.handleFetches(feed, r.Fetches)
 	feed.wake.Set()
-	fs.notifyReplayEnded(feed, r.Fetches)
+	fs.notifyRetainedSent(feed, r.Fetches)
 	fs.notifyAbsent(feed, r.Fetches)
 	if len(r.Volatiles) == 0 {
 		return true
@@ -177,15 +177,15 @@ func (fs *feeds) closeFeed(feed *nodeFeed) bool {
 	return len(feed.volatiles) > 0
 }
 
-// notifyReplayEnded sends a notice to the clients of a node that wait for the end of a replay, if
+// notifyRetainedSent sends a notice to the clients of a node that wait for the end of a retained send, if
 // none is running.
-func (fs *feeds) notifyReplayEnded(feed *nodeFeed, fetches []*shoalpb.Fetch) {
+func (fs *feeds) notifyRetainedSent(feed *nodeFeed, fetches []*shoalpb.Fetch) {
 	for _, f := range fetches {
 		if !f.Replaying {
 			continue
 		}
 		over := false
-		fs.shard.replica.Read(func(m *Machine) { over = !m.Replaying(f.Client) })
+		fs.shard.replica.Read(func(m *Machine) { over = !m.IsSendingRetained(f.Client) })
 		if over {
 			feed.mu.Lock()
 			feed.addNotice(f.Client, f.Conn, func(n *shoalpb.Notice) { n.Replayed = true })

@@ -24,18 +24,18 @@ type Lead struct {
 	others *reportCache // likewise
 
 	// The parts, each with its own state and goroutines.
-	feeds      *feeds
-	outboxes   *outboxes
-	dispatcher *dispatcher
-	announcer  *announcer
-	reliever   *reliever
-	replayer   *replayer
-	refiller   *refiller
-	readers    *historyReaders
-	ownership  *ownership
-	reporter   *reporter
-	rules      *rulesFollower
-	userLimits *limitsFollower
+	feeds          *feeds
+	outboxes       *outboxes
+	dispatcher     *dispatcher
+	announcer      *announcer
+	reliever       *reliever
+	retainedSender *retainedSender
+	refiller       *refiller
+	readers        *historyReaders
+	ownership      *ownership
+	reporter       *reporter
+	rules          *rulesFollower
+	userLimits     *limitsFollower
 
 	// Each of these wakes one of the Lead's own goroutines.
 	fenceGrew     task.Signal     // runFences
@@ -68,18 +68,18 @@ func newLead(ctx context.Context, leads *Leads, g Replica, term uint64) *Lead {
 		disks:  leads.disks,
 		others: leads.reports,
 
-		feeds:      newFeeds(s),
-		outboxes:   newOutboxes(s, dispatchMu),
-		dispatcher: &dispatcher{shard: s, dueGrew: task.NewSignal(), dispatchMu: dispatchMu},
-		announcer:  &announcer{shard: s, statusChanged: task.NewSignal()},
-		reliever:   &reliever{shard: s, stranded: task.NewSignal()},
-		replayer:   newReplayer(s),
-		refiller:   newRefiller(s),
-		reporter:   &reporter{shard: s},
-		rules:      &rulesFollower{shard: s},
-		userLimits: &limitsFollower{shard: s},
-		readers:    newHistoryReaders(s, leads),
-		ownership:  &ownership{shard: s, waiters: newOwnerWaiters()},
+		feeds:          newFeeds(s),
+		outboxes:       newOutboxes(s, dispatchMu),
+		dispatcher:     &dispatcher{shard: s, dueGrew: task.NewSignal(), dispatchMu: dispatchMu},
+		announcer:      &announcer{shard: s, statusChanged: task.NewSignal()},
+		reliever:       &reliever{shard: s, stranded: task.NewSignal()},
+		retainedSender: newRetainedSender(s),
+		refiller:       newRefiller(s),
+		reporter:       &reporter{shard: s},
+		rules:          &rulesFollower{shard: s},
+		userLimits:     &limitsFollower{shard: s},
+		readers:        newHistoryReaders(s, leads),
+		ownership:      &ownership{shard: s, waiters: newOwnerWaiters()},
 
 		fenceGrew:     task.NewSignal(),
 		deadlineMoved: task.NewSignal(),
@@ -105,7 +105,7 @@ func (l *Lead) start() {
 	l.awaitFormerLeads()
 	for _, run := range []func(context.Context){
 		l.runFences, l.outboxes.runOutbox, l.runClock, l.dispatcher.runDispatch, l.reliever.runRelieve,
-		l.ownership.runEndFormerOwners, l.replayer.runReplays, l.announcer.runAnnounce, l.runStops, l.runLimits, l.runPurges,
+		l.ownership.runEndFormerOwners, l.retainedSender.runRetainedSends, l.announcer.runAnnounce, l.runStops, l.runLimits, l.runPurges,
 		l.rules.runFollow,
 		l.runBudget, l.runRoom, l.runPins, l.refiller.runRefills, l.runForecast, l.runLossLog, l.runHistoryLossLog, l.runMissingLog, l.readers.run,
 		l.runControlTopics,
@@ -115,7 +115,7 @@ func (l *Lead) start() {
 	l.outboxes.outboxGrew.Set()
 	l.dispatcher.dueGrew.Set()
 	l.announcer.statusChanged.Set()
-	l.replayer.replayMoved.Set()
+	l.retainedSender.pageWanted.Set()
 	l.fenceGrew.Set()
 }
 
@@ -166,7 +166,7 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 		for _, c := range eff.Completed {
 			feed.addNotice(c.Client, c.Conn, func(n *shoalpb.Notice) { n.Completed = append(n.Completed, uint32(c.ID)) })
 		}
-		for _, x := range eff.Replayed {
+		for _, x := range eff.RetainedSent {
 			feed.addNotice(x.Client, x.Conn, func(n *shoalpb.Notice) { n.Replayed = true })
 		}
 		for _, x := range eff.Superseded {
@@ -189,8 +189,8 @@ func (l *Lead) handleEffects(eff *shard.Effects) {
 	if len(eff.OutboxGrew) > 0 {
 		l.outboxes.outboxGrew.Set()
 	}
-	if eff.ReplayMoved {
-		l.replayer.replayMoved.Set()
+	if eff.PageWanted {
+		l.retainedSender.pageWanted.Set()
 	}
 	if eff.DueGrew {
 		l.dispatcher.dueGrew.Set()

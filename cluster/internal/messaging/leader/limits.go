@@ -141,25 +141,25 @@ const (
 	// refusedLeftoverDelay is the pause after a page of leftover messages that members have refused, and may refuse again.
 	refusedLeftoverDelay = time.Second
 
-	// maxActiveReplays bounds the sessions for which a shard's leader asks at the same time whether
-	// there are retained messages, maxReadingReplays those for which it reads pages. Other sessions
-	// follow after them. maxFirstPages is how many new replays of a session, and of all sessions, begin
-	// together, firstReplayStep how many do in the first step.
-	maxActiveReplays = 1024
+	// maxActiveSends bounds the sessions for which a shard's leader asks at the same time whether
+	// there are retained messages, maxReadingSends those for which it reads pages. Other sessions
+	// follow after them. maxFirstPages is how many new retained sends of a session, and of all sessions, begin
+	// together, firstSendStep how many do in the first step.
+	maxActiveSends = 1024
 
-	maxReadingReplays = 16
+	maxReadingSends = 16
 
 	maxFirstPages = 256
 
-	firstReplayStep = 32
+	firstSendStep = 32
 
 	// maxCarriedWaits is how often a page waits for others that carry large messages of its topics. A topic that changes all
 	// the time is different in each page.
 	maxCarriedWaits = 3
 
-	// replayPagesPerTurn is how many pages of one replay are committed before other sessions get their
+	// sendPagesPerTurn is how many pages of one retained send are committed before other sessions get their
 	// turn.
-	replayPagesPerTurn = 8
+	sendPagesPerTurn = 8
 
 	// readRetainedPage and retainedPageBytes bound one page of retained messages. A page is large
 	// enough to share the cost of a commit and of the questions to all nodes that come before
@@ -231,8 +231,8 @@ const (
 	// so in a storm of SUBSCRIBEs many have to share one.
 	settleMinInterval = 10 * time.Millisecond
 
-	// stormSearchInterval is how often replays without a new route begin in a storm of CONNECTs. All shards then share one search,
-	// and each needs one entry for the replays that find nothing. SUBACK waits for that.
+	// stormSearchInterval is how often retained sends without a new route begin in a storm of CONNECTs. All shards then share one search,
+	// and each needs one entry for the retained sends that find nothing. SUBACK waits for that.
 	stormSearchInterval = 100 * time.Millisecond
 
 	// searchGatherTimeout is how long a search waits for the nodes at which many clients are connecting. They ask when
@@ -245,8 +245,8 @@ const (
 )
 
 const (
-	// replayRetryDelay is the delay before a replay is tried again whose queue had no room.
-	replayRetryDelay = time.Second
+	// sendRetryDelay is the delay before a retained send is tried again whose queue had no room.
+	sendRetryDelay = time.Second
 )
 
 // confirmTimeout bounds one confirmation of leadership, so that requests to a deposed leader

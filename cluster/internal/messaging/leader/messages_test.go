@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestPace: a replay sends as many messages as the client may get, but always one, so that a
+// TestPace: a retained send sends as many messages as the client may get, but always one, so that a
 // message that is larger than the room does not stop it for ever.
 func TestPace(t *testing.T) {
 	size := body.ContentBytes(&shoalpb.Message{Topic: "t"})

@@ -131,7 +131,7 @@ func (l *Lead) loadMissingRetained(messages []*shoalpb.Message, missing []uint64
 	return true
 }
 
-// limitPage returns as many of the first messages as a replay may send now. bytes is the free room of the queue,
+// limitPage returns as many of the first messages as a retained send may send now. bytes is the free room of the queue,
 // counted as its limits count it.
 func limitPage(messages []*shoalpb.Message, most, bytes int) []*shoalpb.Message {
 	for i, m := range messages {

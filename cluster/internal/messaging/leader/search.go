@@ -17,7 +17,7 @@ import (
 
 // Any reports for each Topic Filter whether it may match a retained message; false is certain. The
 // subscriptions must be visible. Any waits first for retained publishes that were matched without them.
-// So a replay whose filter matches none is complete.
+// So a retained send whose filter matches none is complete.
 func (r *Registers) Any(parent context.Context, filters []string) ([]bool, error) {
 	ctx, cancel := context.WithTimeout(parent, AwayTimeout)
 	defer cancel()

@@ -37,7 +37,7 @@ func TestEffects(t *testing.T) {
 	l.feeds.add(node)
 	node.handleFetch(&shoalpb.Fetch{Client: "c", Conn: 2})
 	signals := map[string]task.Signal{
-		"outbox": l.outboxes.outboxGrew, "replay": l.replayer.replayMoved, "due": l.dispatcher.dueGrew,
+		"outbox": l.outboxes.outboxGrew, "replay": l.retainedSender.pageWanted, "due": l.dispatcher.dueGrew,
 		"status": l.announcer.statusChanged, "stranded": l.reliever.stranded, "deadline": l.deadlineMoved,
 	}
 	done := func(conn uint64, refused bool) []shard.Completed {
@@ -51,13 +51,13 @@ func TestEffects(t *testing.T) {
 		{shard.Effects{Recorded: done(2, false)}, "recorded:7"},
 		{shard.Effects{Recorded: done(2, true)}, "refused:7"},
 		{shard.Effects{Completed: done(2, false)}, "completed:7"},
-		{shard.Effects{Replayed: connection(2)}, "replayed:true"},
+		{shard.Effects{RetainedSent: connection(2)}, "replayed:true"},
 		{shard.Effects{Superseded: connection(2)}, "superseded:true"},
-		{shard.Effects{Completed: done(1, false), Recorded: done(3, false), Replayed: connection(1), Superseded: connection(1)}, ""}, // of others
+		{shard.Effects{Completed: done(1, false), Recorded: done(3, false), RetainedSent: connection(1), Superseded: connection(1)}, ""}, // of others
 		{shard.Effects{Ready: []shard.ReadyRef{{Client: "c"}, {Client: "other"}}}, "entries of [c]"},
 		{shard.Effects{Volatile: []shard.Volatile{{Client: "c", Conn: 2, Message: &shoalpb.Message{}}}}, "1 with QoS 0"},
 		{shard.Effects{OutboxGrew: []*shoalpb.Target{{Group: 2}}}, "outbox"},
-		{shard.Effects{ReplayMoved: true}, "replay"},
+		{shard.Effects{PageWanted: true}, "replay"},
 		{shard.Effects{DueGrew: true}, "due"},
 		{shard.Effects{StatusChanged: true}, "status"},
 		{shard.Effects{Stranded: true}, "stranded"},
@@ -317,9 +317,9 @@ func TestWhatIsLostIsKnown(t *testing.T) {
 	})
 }
 
-// TestReplay: a new subscription of a durable session gets the retained messages that exist, page
+// TestRetainedSend: a new subscription of a durable session gets the retained messages that exist, page
 // after page while its client acknowledges them, and tells its connection when that is over.
-func TestReplay(t *testing.T) {
+func TestRetainedSend(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		x.showRoutes()
@@ -424,9 +424,9 @@ func TestWaitingOnDisk(t *testing.T) {
 	})
 }
 
-// TestReplayMeetsFences: a session may have got messages by a map of topics that this node does not know yet. Then
+// TestRetainedSendMeetsFences: a session may have got messages by a map of topics that this node does not know yet. Then
 // shards that do not know it either must not answer with what they had before.
-func TestReplayMeetsFences(t *testing.T) {
+func TestRetainedSendMeetsFences(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		ctx := clustertest.Context(t)
@@ -441,7 +441,7 @@ func TestReplayMeetsFences(t *testing.T) {
 			}
 			return accept(ctx, r)
 		}
-		if x.leads.serving(1).replayer.readPage(ctx, shard.PageRequest{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
+		if x.leads.serving(1).retainedSender.readPage(ctx, shard.PageRequest{Filter: "t", Group: shard.AllRegisters, After: "s", Live: true, Messages: 1, Bytes: 1}) == nil {
 			t.Fatal("no page")
 		}
 		if fence := <-fences; fence != 1000 {

@@ -55,7 +55,7 @@ func TestWhoGetsRetained(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		p, n := wired(t)
 		p.N.RetainedReader = leader.NewRegisters(p.Tasks, n.Peers, nil)
-		got := p.N.Replays([]*shoalpb.Subscription{
+		got := p.N.SendGroups([]*shoalpb.Subscription{
 			{Filter: "t"}, {Filter: "a/#"}, {Filter: "+", RetainHandling: 1}, {Filter: "t", RetainHandling: 2}, {Filter: "$share/g/t"},
 		})
 		if want := []uint32{shard.AllRegisters, shard.AllRegisters, shard.AllRegisters, 0, 0}; !slices.Equal(got, want) {

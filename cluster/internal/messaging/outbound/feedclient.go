@@ -75,7 +75,7 @@ type fetchedSession struct {
 
 // resumeRequest asks a leader to go on after the entries that have arrived.
 func (x *fetchedSession) resumeRequest(client string) *shoalpb.Fetch {
-	return &shoalpb.Fetch{Client: client, Conn: x.conn, After: x.after, Values: x.values, Replaying: x.link.IsReplaying()}
+	return &shoalpb.Fetch{Client: client, Conn: x.conn, After: x.after, Values: x.values, Replaying: x.link.AwaitsRetained()}
 }
 
 // fetcher is a connection whose session is fetched. It also receives the notices about the
@@ -87,8 +87,8 @@ type fetcher interface {
 	Superseded()
 	// MissedValue ends the connection, because it has missed a retained message for good.
 	MissedValue()
-	IsReplaying() bool
-	Replayed()
+	AwaitsRetained() bool
+	RetainedSent()
 	Recorded(id uint16, refused bool)
 	Completed(id uint16)
 }
@@ -118,9 +118,9 @@ func (f *feedClient) Attach(l fetcher) {
 	f.wake.Set()
 }
 
-// AskReplayed asks the leader to repeat the notice that a replay has ended. The first notice
+// AskRetainedSent asks the leader to repeat the notice that a retained send has ended. The first notice
 // may have come before the leader knew which node to send it to.
-func (f *feedClient) AskReplayed(client string, conn uint64) {
+func (f *feedClient) AskRetainedSent(client string, conn uint64) {
 	f.mu.Lock()
 	if x := f.findLocked(client, conn); x != nil {
 		f.fetches = append(f.fetches, &shoalpb.Fetch{Client: client, Conn: conn, After: x.after, Values: x.values, Replaying: true})
@@ -522,7 +522,7 @@ func (f *feedClient) deliverNotice(n *shoalpb.Notice) {
 		}
 	}
 	if n.Replayed {
-		x.link.Replayed()
+		x.link.RetainedSent()
 	}
 	for _, id := range n.Recorded {
 		x.link.Recorded(uint16(id), false)

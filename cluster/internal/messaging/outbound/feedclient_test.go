@@ -28,10 +28,10 @@ func (c *fetched) note(what ...any)       { c.got = append(c.got, fmt.Sprint(wha
 func (c *fetched) Name() (string, uint64) { return c.client, c.conn }
 func (c *fetched) MissedValue()           { c.note("missed") }
 func (c *fetched) Superseded()            { c.note("superseded") }
-func (c *fetched) IsReplaying() bool      { return c.replaying }
+func (c *fetched) AwaitsRetained() bool   { return c.replaying }
 
 func (c *fetched) IsOpen() bool        { return true }
-func (c *fetched) Replayed()           { c.note("replayed") }
+func (c *fetched) RetainedSent()       { c.note("replayed") }
 func (c *fetched) Completed(id uint16) { c.note("completed", id) }
 func (c *fetched) Recorded(id uint16, refused bool) {
 	c.note("recorded", id, refused)
@@ -99,8 +99,8 @@ func TestNewLeaderContinues(t *testing.T) {
 	if err := f.Take(word(1, "one", 4, 7, 8)); err != nil || one.take() != "7 8" {
 		t.Errorf("entries have not arrived: %v", err)
 	}
-	f.AskReplayed("two", 4) // an older connection
-	f.AskReplayed("one", 4)
+	f.AskRetainedSent("two", 4) // an older connection
+	f.AskRetainedSent("one", 4)
 	expect("asks whether the replay is over", "one/4 after 8 replaying")
 	f.Begin()
 	expect("next leader", "one/4 after 8, two/5 after 0 replaying")

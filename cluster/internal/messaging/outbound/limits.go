@@ -53,8 +53,8 @@ const (
 	// what the feed remembers, because a leader that has nothing for this node may stay silent.
 	confirmEvery = 256
 
-	// ReplayPatience is how long SUBACK waits for the end of a replay.
-	ReplayPatience = 2 * time.Second
+	// RetainedPatience is how long SUBACK waits for the end of a retained send.
+	RetainedPatience = 2 * time.Second
 )
 
 // Routes and Shared Subscriptions.

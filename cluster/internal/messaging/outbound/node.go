@@ -122,9 +122,9 @@ func (n *Node) passToOtherMembers(picks []*shoalpb.Pick, m *shoalpb.Message, ask
 // RulesEdit returns shoalpb.Pick.RulesEdit for a refusal by the present rules.
 func (n *Node) RulesEdit() uint64 { return n.View.Users().AgreedLastEdit() }
 
-// Replays returns for each subscription where its replay of retained messages begins (see
+// SendGroups returns for each subscription where its retained send begins (see
 // shard.PageRequest), 0 if it gets none (MQTT 5 §3.8.3.1, §4.8.2).
-func (n *Node) Replays(subs []*shoalpb.Subscription) []uint32 {
+func (n *Node) SendGroups(subs []*shoalpb.Subscription) []uint32 {
 	first := make([]uint32, len(subs))
 	for i, s := range subs {
 		if s.RetainHandling < 2 && !isShared(s.Filter) {

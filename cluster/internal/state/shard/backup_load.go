@@ -117,7 +117,7 @@ func (m *machine) applyLoad(c *shoalpb.Load) {
 		m.removeSession(row)
 		m.sends.NoteAllMoved()
 		if m.eff != nil {
-			m.eff.ReplayMoved, m.eff.DeadlineMoved, m.eff.Loaded = true, true, true
+			m.eff.PageWanted, m.eff.DeadlineMoved, m.eff.Loaded = true, true, true
 		}
 		if c.PredatesAuto {
 			m.queues.InheritWhereFull(m.handles)

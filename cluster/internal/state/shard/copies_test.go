@@ -17,7 +17,7 @@ func newCopiesFixture(t *testing.T) *fixture {
 	return f
 }
 
-// identify subscribes with QoS 1 and an identifier. With replay, the subscription waits for retained messages.
+// identify subscribes with QoS 1 and an identifier. With retained send, the subscription waits for retained messages.
 func (f *fixture) identify(client string, conn uint64, filter string, id uint32, replay bool) {
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: client, Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: filter, Qos: 1, Identifier: id}},
@@ -56,9 +56,9 @@ func TestCopiesAreBounded(t *testing.T) {
 	}
 }
 
-// TestCopyIsValueOfItsOwnReplay: a live message stands in for the retained one only in the copy of a subscription
+// TestCopyIsValueOfItsOwnRetainedSend: a live message stands in for the retained one only in the copy of a subscription
 // that waits for it, also if it comes beside the log.
-func TestCopyIsValueOfItsOwnReplay(t *testing.T) {
+func TestCopyIsValueOfItsOwnRetainedSend(t *testing.T) {
 	for _, beside := range []bool{false, true} {
 		f := newCopiesFixture(t)
 		conn := f.open("s")

@@ -115,8 +115,8 @@ func TestRecentValuesAge(t *testing.T) {
 	}
 }
 
-// TestLightEntriesAreBounded: clients that hang with large replays take a bounded part of the disk, none of it from
-// acknowledged messages, and stop no other replay.
+// TestLightEntriesAreBounded: clients that hang with large retained sends take a bounded part of the disk, none of it from
+// acknowledged messages, and stop no other retained send.
 func TestLightEntriesAreBounded(t *testing.T) {
 	f := newFixture(t, New(Config{Group: 1, Life: 1}))
 	f.propose(&shoalpb.Proposal{Room: &shoalpb.Room{Capacity: 64 << 20, Limit: 60 << 20, Full: 60 << 20}})
@@ -127,7 +127,7 @@ func TestLightEntriesAreBounded(t *testing.T) {
 			Client: client, Conn: f.open(client), Subscriptions: []*shoalpb.Subscription{{Filter: "#"}}, Replay: []uint32{AllRegisters},
 		}})
 		topics := 0
-		for r, ok := f.m.ReplayOf(client); ok && r.Messages > 0; r, ok = f.m.ReplayOf(client) {
+		for r, ok := f.m.NextPageOf(client); ok && r.Messages > 0; r, ok = f.m.NextPageOf(client) {
 			p := &shoalpb.Page{Client: client, Replay: r.ID, Group: r.Group, After: r.After, NextGroup: AllRegisters}
 			for range min(r.Messages, max(r.Bytes/size, 1), 20) {
 				topics++

@@ -18,20 +18,21 @@
 //
 // # Files
 //
-// The state is one type, machine (machine.go), whose fields say what is replicated and what is
-// derived. kinds.go maps each proposal and command to its method.
+// The type machine (machine.go) has the sessions, the clock and the parts. Its fields say what is replicated and what is
+// derived. kinds.go maps each proposal and command to its method. The rules of a part are in its package below internal.
 //
 //	sessions              session*.go, role.go, opening.go, resume.go, lifecycle.go, former_owners.go, expiry.go, will.go
 //	dead processes        process.go, fence.go
 //	subscriptions         subscription.go, subscribe.go, filter_table.go, match.go
-//	Shared Subscriptions  share*.go
-//	delivery              deliver*.go, recent_values.go, qos2.go, dispatch.go, outbox.go
+//	Shared Subscriptions  internal/share; share*.go call it, and pass messages on
+//	delivery              deliver*.go, qos2.go, dispatch.go, outbox.go
 //	queues                internal/backlog; queue*.go, tail.go and room.go call it
 //	lost messages         losses.go, recent_losses.go
-//	histories             history*.go
-//	retained messages     retained*.go, replay*.go
+//	histories             internal/history; history*.go call it
+//	retained messages     internal/retained; retained.go calls it
+//	retained sends        internal/retainedsend; retained_send*.go call it
 //	erasing               erase*.go
-//	connectors            connector*.go
+//	connectors            internal/connector; connector*.go call it, and keep dead letters
 //	limits                limits.go, charges.go
 //	state file            checkpoint.go, restore.go, session_row.go
 //	moving state          transfer*.go, backup_load.go

@@ -25,9 +25,9 @@ type Effects struct {
 	// Recorded are QoS 2 exchanges of retained messages for which PUBREC may be sent,
 	// because all targets have answered.
 	Recorded []Completed
-	// Replayed are connections whose session has no replay under way any more: the last one
+	// RetainedSent are connections whose session has no retained send under way any more: the last one
 	// has ended, or waits until the client acknowledges messages.
-	Replayed []Superseded
+	RetainedSent []Superseded
 	// Superseded are connections that lost their session to another connection.
 	Superseded []Superseded
 	// OwnersChanged are clients whose last former owner has gone.
@@ -51,8 +51,8 @@ type Effects struct {
 	DueGrew bool
 	// StatusChanged: there may be new changes to announce, see Machine.Statuses.
 	StatusChanged bool
-	// ReplayMoved: there may be new pages to replay, see Machine.Replays.
-	ReplayMoved bool
+	// PageWanted: there may be new pages to retained send, see Machine.NextPages.
+	PageWanted bool
 	// DeadlineMoved: NextDeadline may be earlier than before.
 	DeadlineMoved bool
 	// Stranded: the backlog of a member that is away or overloaded has grown, see
@@ -180,12 +180,12 @@ func (e *Effects) Reset() {
 	e.Completed, e.Cut, e.Fenced = truncate(e.Completed), truncate(e.Cut), truncate(e.Fenced)
 	e.Recorded = truncate(e.Recorded)
 	e.Superseded = truncate(e.Superseded)
-	e.Replayed = truncate(e.Replayed)
+	e.RetainedSent = truncate(e.RetainedSent)
 	e.OwnersChanged = truncate(e.OwnersChanged)
 	e.Ended, e.LeftShares = truncate(e.Ended), truncate(e.LeftShares)
 	e.Lost, e.Stored, e.TellStored = truncate(e.Lost), truncate(e.Stored), false
 	e.OutboxGrew = truncate(e.OutboxGrew)
-	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.ReplayMoved, e.Stranded = false, false, false, false, false
+	e.DueGrew, e.StatusChanged, e.DeadlineMoved, e.PageWanted, e.Stranded = false, false, false, false, false
 	e.StopsMoved, e.BudgetLow, e.DiskBudgetLow, e.RefillWanted = false, false, false, false
 	e.HistoryGrew, e.Loaded, e.Reading = false, false, truncate(e.Reading)
 }

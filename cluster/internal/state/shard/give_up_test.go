@@ -40,14 +40,14 @@ func TestGiveUp(t *testing.T) {
 	}
 }
 
-// TestOpenMessageStopsNoReplay: a queue that never gets short has room for a page when the client has read through it,
+// TestOpenMessageStopsNoRetainedSend: a queue that never gets short has room for a page when the client has read through it,
 // although the first entry stays.
-func TestOpenMessageStopsNoReplay(t *testing.T) {
+func TestOpenMessageStopsNoRetainedSend(t *testing.T) {
 	f, conn := withQueue(t, nil, 1)
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: "c", Conn: conn, Subscriptions: []*shoalpb.Subscription{{Filter: "r/#", Qos: 1}}, Replay: []uint32{AllRegisters},
 	}})
-	for seq := uint64(2); !f.m.Replaying("c"); seq++ {
+	for seq := uint64(2); !f.m.IsSendingRetained("c"); seq++ {
 		if seq > 1100 {
 			t.Fatal("the replay waits for the open message")
 		}

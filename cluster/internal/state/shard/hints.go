@@ -76,13 +76,13 @@ func (m *machine) updateWantsPage(s *session) {
 	}
 	if !m.sends.UpdateFill(m.receiver(s)) {
 		if _, wanted := m.hints.wantsPage[s]; wanted {
-			m.notifyReplayed(s) // the send now waits for the client
+			m.notifyRetainedSent(s) // the send now waits for the client
 		}
 		delete(m.hints.wantsPage, s)
 		return
 	}
 	m.hints.wantsPage[s] = struct{}{}
 	if m.eff != nil {
-		m.eff.ReplayMoved = true
+		m.eff.PageWanted = true
 	}
 }

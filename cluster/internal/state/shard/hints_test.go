@@ -57,7 +57,7 @@ func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 		}
 	}
 	for _, s := range m.sessions.byClient {
-		for _, problem := range []string{checkBlocking(m, s, before), checkReplayReady(m, s, before, eff), checkStranded(m, s, before, eff)} {
+		for _, problem := range []string{checkBlocking(m, s, before), checkWantsPage(m, s, before, eff), checkStranded(m, s, before, eff)} {
 			if problem != "" {
 				t.Fatal(fmt.Sprintf("after entry %d, %s %s", m.Applied(), s.client, problem))
 			}
@@ -80,13 +80,13 @@ func checkBlocking(m *Machine, s *session, before hinted) string {
 	return ""
 }
 
-func checkReplayReady(m *Machine, s *session, before hinted, eff *Effects) string {
+func checkWantsPage(m *Machine, s *session, before hinted, eff *Effects) string {
 	_, was := before.wantsPage[s]
 	is := m.sends.HasRoom(m.receiver(s))
-	switch told := slices.ContainsFunc(eff.Replayed, func(x Superseded) bool { return x.Client == s.client }); {
-	case is != m.Replaying(s.client):
+	switch told := slices.ContainsFunc(eff.RetainedSent, func(x Superseded) bool { return x.Client == s.client }); {
+	case is != m.IsSendingRetained(s.client):
 		return fmt.Sprint("has room for a page, or is noted, but not both: ", is)
-	case is && !was && !eff.ReplayMoved:
+	case is && !was && !eff.PageWanted:
 		return "has room for a page, and the leader is not told"
 	case was && !is && s.attached() && s.conn == before.conns[s] && !told:
 		return "has no replay under way any more, and its connection is not told"

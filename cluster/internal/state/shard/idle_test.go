@@ -143,8 +143,8 @@ func TestSleepersCostListsNoSteps(t *testing.T) {
 	}
 }
 
-// TestSleeperKeepsNothingOfItsReplay: each new subscription has one.
-func TestSleeperKeepsNothingOfItsReplay(t *testing.T) {
+// TestSleeperKeepsNothingOfItsRetainedSend: each new subscription has one.
+func TestSleeperKeepsNothingOfItsRetainedSend(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("meter")
 	s := f.m.sessions.byClient["meter"]

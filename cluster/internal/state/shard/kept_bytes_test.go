@@ -55,9 +55,9 @@ func TestManyIdentifiersCount(t *testing.T) {
 	}
 }
 
-// TestReplaysRememberLittle: replays that wait for clients remember which topics came meanwhile. A user with many of
+// TestRetainedSendsRememberLittle: retained sends that wait for clients remember which topics came meanwhile. A user with many of
 // them, or with long topics, fills no memory.
-func TestReplaysRememberLittle(t *testing.T) {
+func TestRetainedSendsRememberLittle(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
 	}
@@ -146,8 +146,8 @@ func TestPicksFillAnOutbox(t *testing.T) {
 	}
 }
 
-// TestReplaysShareTheirPlace: thousands of replays may wait behind the same long topic.
-func TestReplaysShareTheirPlace(t *testing.T) {
+// TestRetainedSendsShareTheirPlace: thousands of retained sends may wait behind the same long topic.
+func TestRetainedSendsShareTheirPlace(t *testing.T) {
 	if heaptest.RanInChild(t) {
 		return
 	}

@@ -10,10 +10,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// modelCopy is the subscriptions that get one copy of a message together, and the replays that learn of it.
+// modelCopy is the subscriptions that get one copy of a message together, and the retained sends that learn of it.
 type modelCopy struct {
 	subs    []*shoalpb.Subscription
-	replays []*modelReplay
+	replays []*modelSend
 }
 
 // copies returns the copies of a message for s, in order.
@@ -36,7 +36,7 @@ func (m *model) copies(s *modelSession, msg *shoalpb.Message) (list []modelCopy)
 			list[0].subs = append(list[0].subs, sub)
 			continue
 		}
-		list = append(list, modelCopy{[]*shoalpb.Subscription{sub}, slices.DeleteFunc(slices.Clone(s.replays), func(r *modelReplay) bool {
+		list = append(list, modelCopy{[]*shoalpb.Subscription{sub}, slices.DeleteFunc(slices.Clone(s.replays), func(r *modelSend) bool {
 			return r.filter != sub.Filter && sub.Identifier+s.subs[r.filter].Identifier > 0
 		})})
 	}
@@ -90,16 +90,16 @@ func (m *model) giveCopy(s *modelSession, c modelCopy, msg *shoalpb.Message, unt
 	return rejected
 }
 
-// staysLive tells whether a replay's value is also for a subscription that must get it with RETAIN 0.
+// staysLive tells whether a retained send's value is also for a subscription that must get it with RETAIN 0.
 func (m *model) staysLive(s *modelSession, c modelCopy, e *modelEntry) bool {
 	return !e.retain && m.format >= logformat.FormatRoom && slices.ContainsFunc(c.subs, func(sub *shoalpb.Subscription) bool {
-		return !slices.ContainsFunc(c.replays, func(r *modelReplay) bool {
-			return r.filter == sub.Filter && !r.established && m.isValue(s, []*modelReplay{r}, e.message)
+		return !slices.ContainsFunc(c.replays, func(r *modelSend) bool {
+			return r.filter == sub.Filter && !r.established && m.isValue(s, []*modelSend{r}, e.message)
 		})
 	})
 }
 
-// passOnQoS0 is giveCopy for QoS 0 from format 17 on. Only the replays and the count of values learn of it.
+// passOnQoS0 is giveCopy for QoS 0 from format 17 on. Only the retained sends and the count of values learn of it.
 func (m *model) passOnQoS0(s *modelSession, c modelCopy, e *modelEntry) {
 	msg := e.message
 	if !msg.Retain || topic.IsSystem(msg.Topic) {
@@ -115,7 +115,7 @@ func (m *model) passOnQoS0(s *modelSession, c modelCopy, e *modelEntry) {
 	}
 }
 
-// giveLive gives s a message with RETAIN 0, although replays lack its topic. It may follow once more as their value.
+// giveLive gives s a message with RETAIN 0, although retained sends lack its topic. It may follow once more as their value.
 func (m *model) giveLive(s *modelSession, c modelCopy, e *modelEntry) (rejected bool) {
 	msg, again := e.message, *e
 	if rejected = m.enqueue(s, e); e.seq == 0 {

@@ -63,7 +63,7 @@ type modelSession struct {
 	queue                        []*modelEntry
 	seq, sentHi, openHi, dropped uint64
 	exchanges                    []*modelExchange
-	replays                      []*modelReplay
+	replays                      []*modelSend
 	payer                        uint64
 	hasUser                      bool
 	announced                    bool
@@ -273,7 +273,7 @@ func (m *model) command(b *shoalpb.Batch, c *shoalpb.Command, conn uint64) *shoa
 				continue
 			}
 			delete(s.subs, f)
-			s.endReplay(f)
+			s.endSend(f)
 			m.route(f)
 			if isShared(f) && m.format < logformat.FormatRoom {
 				m.passUnsent(s, f, backlog.MaxLimit, true)

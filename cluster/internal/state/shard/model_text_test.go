@@ -26,7 +26,7 @@ func (m *model) lines() (lines []string) {
 			lines = append(lines, fmt.Sprintf("session %s entry %d q%d %v %v %v %s %s",
 				s.client, e.seq, e.qos, e.released, []bool{e.retain, e.value}, e.ids, sharedText(e.share, e.passed, nil), e.message.Payload))
 		}
-		lines = append(lines, s.replayLines()...)
+		lines = append(lines, s.sendLines()...)
 		if s.announced {
 			lines = append(lines, fmt.Sprintf("session %s announced", s.client))
 		}
@@ -91,7 +91,7 @@ func stateLines(t failer, m *Machine, rows memRows) (lines []string) {
 		}
 		lines = append(lines, exchangeLines(s)...)
 		lines = append(lines, bidLines(s)...)
-		lines = append(lines, replayLines(s)...)
+		lines = append(lines, sendLines(s)...)
 	}
 	for d := range m.due.All {
 		message := d.Body.Message

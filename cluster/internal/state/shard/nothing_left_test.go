@@ -29,7 +29,7 @@ func newPlace(t *rapid.T, config Config, w *world, slots []byte) *place {
 	p := &place{t: t, config: config, w: w, m: New(config), again: New(config), rows: memRows{}, slots: slots}
 	w.told = func() uint64 { return p.m.presence.First() }
 	w.replays = func() (list []*shoalpb.Page) {
-		p.m.Replays(func(r PageRequest) bool {
+		p.m.NextPages(func(r PageRequest) bool {
 			list = append(list, &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After})
 			return true
 		})
@@ -222,7 +222,7 @@ func (p *place) end() {
 		st := m.Stats()
 		left := []int{
 			st.Sessions, st.Durable, st.Attached, st.Subscriptions, st.Shared, st.Filters, int(st.HeldBytes), st.Queued, st.Bodies, st.BodyBytes, st.MemoryBytes,
-			st.Retained, st.Replays, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
+			st.Retained, st.RetainedSends, int(st.RetainedBytes), st.OutboxEntries, st.OutboxBytes, st.Due, st.Statuses,
 			m.sessions.nameBytes, m.storedWillBytes, len(m.longFilterBytes), len(m.patterns), len(m.withFormer), m.hints.shares.Len(), len(m.hints.wantsPage), m.deadlines.Len(), m.pool.Used(),
 			len(m.retained.Slots()), len(m.filters.shared), m.retained.Memory(), m.filters.plain.Bytes(),
 		}

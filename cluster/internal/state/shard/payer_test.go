@@ -318,7 +318,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 		}})
 	}
 	replays()
-	f.m.Replays(func(r PageRequest) bool {
+	f.m.NextPages(func(r PageRequest) bool {
 		if r.Messages != 0 {
 			t.Errorf("a page may have %d messages, and there is no room", r.Messages)
 		}
@@ -332,7 +332,7 @@ func TestQueuesAreSharedOut(t *testing.T) {
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "here", Conn: conn, Seqs: seqs}})
 	replays()
 	for _, page := range []struct{ messages, taken int }{{queue.MinSendable + 1, 0}, {queue.MinSendable, queue.MinSendable}} {
-		f.m.Replays(func(r PageRequest) bool {
+		f.m.NextPages(func(r PageRequest) bool {
 			if r.Messages != queue.MinSendable {
 				t.Errorf("a page may have %d messages, not %d", r.Messages, queue.MinSendable)
 			}

@@ -63,7 +63,7 @@ func (m *machine) settle() {
 			m.sends.NoteRecordsLost(m.receiver(s), e.From, e.To, e.Loss.Reason == loss.Expired)
 		case backlog.CursorMoved:
 			if m.sends.NoteCursor(s.sends(), e.To) {
-				m.notifyReplayed(s)
+				m.notifyRetainedSent(s)
 			}
 		}
 	}

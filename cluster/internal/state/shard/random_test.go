@@ -71,7 +71,7 @@ func (r *replica) crash() {
 // TestRandom feeds random entries to a machine, to the model, and to a replica
 // that takes and fails checkpoints, lets messages leave memory and crashes. All must stay equal, the answers
 // too; and repeating an entry must change nothing. A message that is assigned to a member which has it already
-// drops nothing from a full queue, and a replay never brings an older message after a live one, also if the
+// drops nothing from a full queue, and a retained send never brings an older message after a live one, also if the
 // queue is renumbered.
 func TestRandom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -308,7 +308,7 @@ func checkConns(t *rapid.T, m *Machine) {
 	}
 }
 
-// checkRoomy checks which replays may go on.
+// checkRoomy checks which retained sends may go on.
 func checkRoomy(t *rapid.T, m *Machine) {
 	replaying := 0
 	for _, s := range m.sessions.byClient {
@@ -319,7 +319,7 @@ func checkRoomy(t *rapid.T, m *Machine) {
 			t.Fatalf("a page has room in the queue of %s: %v, noted %v", s.client, want, roomy)
 		}
 	}
-	if got := m.Stats().Replays; got != replaying || len(m.hints.wantsPage) > replaying {
+	if got := m.Stats().RetainedSends; got != replaying || len(m.hints.wantsPage) > replaying {
 		t.Fatalf("%d sessions with replays, counted %d, %d with room", replaying, got, len(m.hints.wantsPage))
 	}
 }

@@ -14,11 +14,11 @@ import (
 var lightScenes = []scene{
 	{"pages share large bodies", func(x stage) {
 		for i := range 3 {
-			x.replayDocuments(fmt.Sprint("d", i), 'a')
+			x.sendDocuments(fmt.Sprint("d", i), 'a')
 			x.wait(1000)
 		}
 		x.read("d0", 10)
-		x.replayDocuments("replaced", 'b')
+		x.sendDocuments("replaced", 'b')
 		x.publish(1, &shoalpb.Message{Topic: "doc/0", Qos: 1, Retain: true})
 		late := x.documentsPage("late", 'b')
 		for range 3 {
@@ -26,7 +26,7 @@ var lightScenes = []scene{
 		}
 		x.propose(&shoalpb.Proposal{Room: &shoalpb.Room{Purge: true}})
 		x.propose(&shoalpb.Proposal{Page: late}) // its bodies are gone
-		x.replayDocuments("last", 'b')
+		x.sendDocuments("last", 'b')
 		x.read("last", 10)
 		x.wait(retainedsend.CachedIdleMs - 1)
 		x.wait(1)
@@ -105,6 +105,6 @@ func (x stage) documentsPage(client string, fill byte) *shoalpb.Page {
 	return p
 }
 
-func (x stage) replayDocuments(client string, fill byte) {
+func (x stage) sendDocuments(client string, fill byte) {
 	x.propose(&shoalpb.Proposal{Page: x.documentsPage(client, fill)})
 }

@@ -65,7 +65,7 @@ func qos0Scenes() (list []scene) {
 	return list
 }
 
-// playQoS0 sends states and alarms to subscribers that keep up, stall, wait for a replay, or are offline. Then all reconnect.
+// playQoS0 sends states and alarms to subscribers that keep up, stall, wait for a retained send, or are offline. Then all reconnect.
 func (x stage) playQoS0(limits *shoalpb.QueueLimits) {
 	clients := []string{"fast", "stalled", "replaying", "offline"}
 	open := func(i int) {
@@ -147,7 +147,7 @@ func (x stage) read(client string, most int) {
 	x.propose(append(x.rows.refills(x.t, x.m), x.batch(&shoalpb.Command{Ack: ack}))...)
 }
 
-// page proposes the next page of a client's replay, if it has one. The page ends with the topic last, or the replay if that is "".
+// page proposes the next page of a client's retained send, if it has one. The page ends with the topic last, or the retained send if that is "".
 func (x stage) page(client, last string) {
 	topics := []string{"state/a", "state/b", "state/c", "state/e"}
 	if last != "" {
@@ -161,7 +161,7 @@ func (x stage) page(client, last string) {
 	}
 }
 
-// pageOf returns a page with those of the topics that the first replay of a client would read now, or nil if it has none.
+// pageOf returns a page with those of the topics that the first retained send of a client would read now, or nil if it has none.
 func (x *logWriter) pageOf(client string, topics []string) *shoalpb.Page {
 	s := x.m.sessions.byClient[client]
 	if !s.sends().IsSending() {
@@ -269,7 +269,7 @@ func (x *seededWorld) publishQoS0() {
 	x.apply(append(list, x.batch(appends...))...)
 }
 
-// nextPage proposes a page that fits its replay, and may have been read a little earlier.
+// nextPage proposes a page that fits its retained send, and may have been read a little earlier.
 func (x *seededWorld) nextPage() {
 	topics := slices.SortedFunc(slices.Values([]string{"a", "a/b", "a/c", "a-b", "b"}), topic.CompareNames)
 	count := 1 + x.rand.IntN(len(topics))

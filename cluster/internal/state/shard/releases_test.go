@@ -16,8 +16,11 @@ var (
 )
 
 // wakeUps are the effects that only make the leader read its hints again. A release may have more or fewer of them.
-// checkHints checks that none is missing. BlockingMoved is the name of StopsMoved up to 0.9.0.
-var wakeUps = []string{"ReplayMoved", "Replayed", "Stranded", "StopsMoved", "BlockingMoved", "Reading"}
+// checkHints checks that none is missing. The second line has the names that the first three had up to 0.9.0.
+var wakeUps = []string{
+	"PageWanted", "RetainedSent", "StopsMoved", "Stranded", "Reading",
+	"ReplayMoved", "Replayed", "BlockingMoved",
+}
 
 // extendedLater are the effects that a release has in fewer cases than its successors. The recordings of these cover
 // them, in all formats.

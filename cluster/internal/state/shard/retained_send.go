@@ -59,14 +59,14 @@ func (m *machine) beginSend(sub *subscription, start retainedsend.Start) {
 // endSends ends the sends of the filters that gone selects. The caller has touched s.
 func (m *machine) endSends(s *session, gone func(filter string) bool) {
 	if m.sends.End(s.sends(), gone) {
-		m.notifyReplayed(s)
+		m.notifyRetainedSent(s)
 	}
 }
 
-// notifyReplayed notifies the session's connection that no retained send is under way.
-func (m *machine) notifyReplayed(s *session) {
+// notifyRetainedSent notifies the session's connection that no retained send is under way.
+func (m *machine) notifyRetainedSent(s *session) {
 	if m.eff != nil && s.attached() {
-		m.eff.Replayed = append(m.eff.Replayed, Superseded{s.owner.node, s.owner.boot, s.client, s.conn})
+		m.eff.RetainedSent = append(m.eff.RetainedSent, Superseded{s.owner.node, s.owner.boot, s.client, s.conn})
 	}
 }
 
@@ -96,7 +96,7 @@ func (m *machine) applyPage(c *shoalpb.Page) {
 		}
 	}
 	if m.sends.FinishPage(m.receiver(s), p) {
-		m.notifyReplayed(s)
+		m.notifyRetainedSent(s)
 	}
 }
 
@@ -141,10 +141,10 @@ func (m *machine) restoreSends(s *session, row *shoalpb.SessionRow) error {
 	return nil
 }
 
-// Replays visits the next page of each session whose queue has room for one, in no order. If the session's user has no quota
+// NextPages visits the next page of each session whose queue has room for one, in no order. If the session's user has no quota
 // left, Messages is 0; that may change without any change to this session. There are none while the cluster is paused, or while
 // a backup is loaded: they would miss the retained messages that are still to come.
-func (m *machine) Replays(yield func(PageRequest) bool) {
+func (m *machine) NextPages(yield func(PageRequest) bool) {
 	if m.isPaused() || m.sessions.loading != nil {
 		return
 	}
@@ -160,17 +160,17 @@ func (m *machine) withRoute(r PageRequest) PageRequest {
 	return r
 }
 
-// ReplayOf returns the page that Replays would visit for a client, or false if there is none.
-func (m *machine) ReplayOf(client string) (PageRequest, bool) {
-	if !m.Replaying(client) || m.isPaused() {
+// NextPageOf returns the page that NextPages would visit for a client, or false if there is none.
+func (m *machine) NextPageOf(client string) (PageRequest, bool) {
+	if !m.IsSendingRetained(client) || m.isPaused() {
 		return PageRequest{}, false
 	}
 	return m.withRoute(m.sends.Next(m.receiver(m.sessions.byClient[client]))), true
 }
 
-// NewReplays returns the first pages of up to most sends of a client that have not begun.
-func (m *machine) NewReplays(client string, most int) []PageRequest {
-	if !m.Replaying(client) || m.isPaused() {
+// FirstPagesOf returns the first pages of up to most sends of a client that have not begun.
+func (m *machine) FirstPagesOf(client string, most int) []PageRequest {
+	if !m.IsSendingRetained(client) || m.isPaused() {
 		return nil
 	}
 	list := m.sends.FirstPages(m.receiver(m.sessions.byClient[client]), most)
@@ -180,9 +180,9 @@ func (m *machine) NewReplays(client string, most int) []PageRequest {
 	return list
 }
 
-// Replaying reports whether a client's session is getting retained messages now. The result is false while its queue is too
+// IsSendingRetained reports whether a client's session is getting retained messages now. The result is false while its queue is too
 // full for them, which may last: it depends on the client.
-func (m *machine) Replaying(client string) bool {
+func (m *machine) IsSendingRetained(client string) bool {
 	_, wants := m.hints.wantsPage[m.sessions.byClient[client]]
 	return wants
 }

@@ -114,10 +114,10 @@ func TestRetainedIsARegister(t *testing.T) {
 	})
 }
 
-// TestReplay: whatever is published, acknowledged, restarted and proposed twice
-// meanwhile, a replay brings each topic that matched all the time once, as what was
+// TestRetainedSend: whatever is published, acknowledged, restarted and proposed twice
+// meanwhile, a retained send brings each topic that matched all the time once, as what was
 // retained or live, and nothing after a newer live one.
-func TestReplay(t *testing.T) {
+func TestRetainedSend(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		config := testConfig()
 		config.RegisterOf = func(name string) uint32 { return uint32(1 + len(name)%2) }
@@ -204,7 +204,7 @@ func TestReplay(t *testing.T) {
 				late = nil
 			default:
 				var r PageRequest
-				f.m.Replays(func(x PageRequest) bool { r = x; return false })
+				f.m.NextPages(func(x PageRequest) bool { r = x; return false })
 				if r.ID == 0 {
 					break
 				}
@@ -222,7 +222,7 @@ func TestReplay(t *testing.T) {
 				late = append(late, p)
 				f.propose(&shoalpb.Proposal{Page: p})
 			}
-			if i > 130 && f.m.Stats().Replays == 0 {
+			if i > 130 && f.m.Stats().RetainedSends == 0 {
 				break
 			}
 		}
@@ -235,8 +235,8 @@ func TestReplay(t *testing.T) {
 	})
 }
 
-// TestReplayRespectsTheQueue: a replay never fills a queue beyond its room.
-func TestReplayRespectsTheQueue(t *testing.T) {
+// TestRetainedSendRespectsTheQueue: a retained send never fills a queue beyond its room.
+func TestRetainedSendRespectsTheQueue(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{
 		Client: "s", ExpiryS: 60, Window: 32, Limits: &shoalpb.QueueLimits{Messages: 10},
@@ -247,13 +247,13 @@ func TestReplayRespectsTheQueue(t *testing.T) {
 	for i := range 8 {
 		f.append("t", i)
 	}
-	f.m.Replays(func(r PageRequest) bool {
+	f.m.NextPages(func(r PageRequest) bool {
 		t.Errorf("a replay with %d of 10 entries queued: %+v", f.m.Stats().Queued, r)
 		return true
 	})
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: conn, Seqs: []uint64{1, 2, 3, 4}}})
 	n := 0
-	f.m.Replays(func(r PageRequest) bool {
+	f.m.NextPages(func(r PageRequest) bool {
 		n++
 		if r.Messages != 6 {
 			t.Errorf("room for %d messages beside 4 of 10", r.Messages)
@@ -278,7 +278,7 @@ func TestEmptyPageIntoAFullQueue(t *testing.T) {
 	}
 	f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "s", ExpiryS: 60, Window: 32, Limits: &shoalpb.QueueLimits{Messages: 4}}})
 	f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: "s", Replay: 1, Group: 1}})
-	if n := f.m.Stats().Replays; n != 0 {
+	if n := f.m.Stats().RetainedSends; n != 0 {
 		t.Errorf("%d replays go on", n)
 	}
 }

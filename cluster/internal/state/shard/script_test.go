@@ -34,8 +34,8 @@ import (
 //	dispatch 1 to=shard:1,Z/7 [retain=2] [pick=shard:1/share] [waits]
 //	relieve c share [limit=1] [sent]
 //	retained a/# [after=a/b] [max=2]
-//	page c 1 2/a t u next=2/u   a page of client c's replay 1 at topics above a of shard 2
-//	replays                     replays that can go on
+//	page c 1 2/a t u next=2/u   a page of client c's retained send 1 at topics above a of shard 2
+//	retained sends                     retained sends that can go on
 //	statuses                    changes of clients' statuses that wait
 //	announce 0 2 to=shard:1,Z/7 [pick=shard:1/share]   the first two of them
 //	load b [source=1] [done] [end]   a part of backup b; prints how far it is loaded
@@ -51,7 +51,7 @@ import (
 //	open c node=X as=a [clean] [expiry=60] [window=32] [will[=5]] [topic=t] [retain] [ask] [force] [seen=9] [loan=3]
 //	confirm a          end-offline c 5000 node=X
 //	close a [drained] [expiry=0] [discard] [refused]     drained a
-//	subscribe a t/+ qos=1 [id=7] [nolocal] [rap] [replay=2] [handling=1], more filters after a comma
+//	subscribe a t/+ qos=1 [id=7] [nolocal] [rap] [retained send=2] [handling=1], more filters after a comma
 //	unsubscribe a t/+
 //	append t text node=X|from=2 [qos=1] [retain] [by=c] [lasts=1000]
 //	received a 5 t text to=shard:1,shard:2,Z/7 [dup] [hash=…] [retain=2]

@@ -265,7 +265,7 @@ func (s *script) effects(*args) []string {
 	for _, t := range s.eff.OutboxGrew {
 		list = append(list, "outbox "+targetText(t))
 	}
-	if s.eff.ReplayMoved {
+	if s.eff.PageWanted {
 		list = append(list, "replay")
 	}
 	if s.eff.DueGrew {
@@ -450,7 +450,7 @@ func (s *script) retained(a *args) []string {
 	return orNone(list)
 }
 
-// page proposes a page of a replay; a topic stands for its message. by= names
+// page proposes a page of a retained send; a topic stands for its message. by= names
 // the publisher of all.
 func (s *script) page(a *args) []string {
 	p := &shoalpb.Page{Client: a.plain[0], Replay: parseNumber(a.plain[1])}
@@ -473,10 +473,10 @@ func parsePlace(text string) (group uint32, after string) {
 	return uint32(parseNumber(number)), after
 }
 
-// replays prints those that can go on.
+// retained sends prints those that can go on.
 func (s *script) replays(*args) []string {
 	list := []string{}
-	s.m.Replays(func(r PageRequest) bool {
+	s.m.NextPages(func(r PageRequest) bool {
 		list = append(list, fmt.Sprintf("%s %d %s at %d/%s room %d", r.Client, r.ID, r.Filter, r.Group, r.After, r.Messages))
 		return true
 	})

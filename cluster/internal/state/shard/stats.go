@@ -22,10 +22,10 @@ type Stats struct {
 	// Bodies counts stored messages. BodyBytes is approximately how much memory they would
 	// all take, MemoryBytes how much those in memory take.
 	Bodies, BodyBytes, MemoryBytes int
-	// Retained counts retained messages, RetainedBytes is their total size. Replays counts
+	// Retained counts retained messages, RetainedBytes is their total size. RetainedSends counts
 	// sessions with retained sends.
-	Retained, Replays int
-	RetainedBytes     uint64
+	Retained, RetainedSends int
+	RetainedBytes           uint64
 	// OutboxEntries counts unanswered outbox entries of all targets.
 	OutboxEntries, OutboxBytes int
 	// Due counts messages that have to be dispatched, Statuses the changes of clients' statuses
@@ -83,7 +83,7 @@ func (m *machine) Stats() Stats {
 		MemoryBytes:   memory,
 		Retained:      m.retained.Len(),
 		RetainedBytes: m.retained.Bytes(),
-		Replays:       m.sends.Sending(),
+		RetainedSends: m.sends.Sending(),
 		OutboxEntries: entries,
 		OutboxBytes:   bytes,
 		Due:           m.due.Len(),

@@ -37,7 +37,7 @@ func (m *machine) followSlots(c *shoalpb.Fence) {
 	}
 	m.arrivedPages = 0
 	if m.eff != nil && !m.isPaused() { // resume what has waited for the pause to end
-		m.eff.DeadlineMoved, m.eff.ReplayMoved, m.eff.DueGrew, m.eff.StatusChanged, m.eff.Stranded = true, true, true, true, true
+		m.eff.DeadlineMoved, m.eff.PageWanted, m.eff.DueGrew, m.eff.StatusChanged, m.eff.Stranded = true, true, true, true, true
 		m.eff.Reading = append(m.eff.Reading, m.ReadingClients()...)
 	}
 }

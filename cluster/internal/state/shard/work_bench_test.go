@@ -26,10 +26,10 @@ func BenchmarkFence(b *testing.B) {
 	}
 }
 
-// BenchmarkReplays measures one look for replays that can go on: 50,000 sessions
+// BenchmarkRetainedSends measures one look for retained sends that can go on: 50,000 sessions
 // are in the middle of one, with full queues, and one has room. The time must not grow with the number of
 // sessions that wait.
-func BenchmarkReplays(b *testing.B) {
+func BenchmarkRetainedSends(b *testing.B) {
 	f := newFixture(b, New(testConfig()))
 	for i := range 50_000 {
 		c := fmt.Sprintf("c%d", i)
@@ -48,7 +48,7 @@ func BenchmarkReplays(b *testing.B) {
 	}
 	for b.Loop() {
 		found := 0
-		f.m.Replays(func(PageRequest) bool {
+		f.m.NextPages(func(PageRequest) bool {
 			found++
 			return true
 		})

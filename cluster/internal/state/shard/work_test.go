@@ -77,9 +77,9 @@ func TestUnsubscribeFromManyShares(t *testing.T) {
 	}
 }
 
-// TestManyReplaysEnd: a client subscribes again and again to thousands of filters with retained messages.
-// Apply must not look at all replays for each of them.
-func TestManyReplaysEnd(t *testing.T) {
+// TestManyRetainedSendsEnd: a client subscribes again and again to thousands of filters with retained messages.
+// Apply must not look at all retained sends for each of them.
+func TestManyRetainedSendsEnd(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("s")
 	sub := &shoalpb.Subscribe{Client: "s", Conn: conn}

@@ -25,7 +25,7 @@ type world struct {
 	format  uint32
 	text    int
 	clock   uint64
-	// replays are those under way.
+	// retained sends are those under way.
 	replays func() []*shoalpb.Page
 	// told is the number of changes that were announced.
 	told func() uint64
@@ -145,7 +145,7 @@ func (w *world) targetPicks(targets []*shoalpb.Target) (list []*shoalpb.TargetPi
 	return list
 }
 
-// registers is the group of a replay.
+// registers is the group of a retained send.
 func (w *world) registers() uint32 {
 	if w.format < logformat.FormatTaken {
 		return uint32(w.choose(3, "group"))
@@ -153,7 +153,7 @@ func (w *world) registers() uint32 {
 	return []uint32{0, 1, 2, AllRegisters}[w.choose(4, "group")]
 }
 
-// page is mostly one of a replay under way, of topics that may have come live.
+// page is mostly one of a retained send under way, of topics that may have come live.
 func (w *world) page() *shoalpb.Page {
 	place := func() (uint32, string) { return w.registers(), w.one("place", "", "", "a/b") }
 	p := &shoalpb.Page{Client: w.one("client", "c0", "c1", "c2"), Replay: 1 + uint64(w.choose(4, "replay"))}

@@ -13,7 +13,7 @@ import (
 )
 
 // This file changes the source of a connector: its history or its subscriptions, and their filters. The shard keeps what
-// the former source still has (cluster/internal/state/shard/connector_source.go). The owner tells it where that ends.
+// the former source still has (cluster/internal/state/shard/internal/connector/source.go). The owner tells it where that ends.
 
 const (
 	// arrivalTime is how long messages that were routed to a former source may take to arrive there, in a calm cluster.

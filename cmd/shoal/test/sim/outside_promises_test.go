@@ -144,9 +144,9 @@ func TestQuorumGone(t *testing.T) {
 	})
 }
 
-// TestReplayWhileLeadersDie: a wildcard subscription gets each retained message once, on one connection, while the other
+// TestRetainedSendWhileLeadersDie: a wildcard subscription gets each retained message once, on one connection, while the other
 // nodes die in turn. Publishers do not wait for it.
-func TestReplayWhileLeadersDie(t *testing.T) {
+func TestRetainedSendWhileLeadersDie(t *testing.T) {
 	onSite(t, 3, "--shards=3", func(s site) {
 		const topics = 5000
 		pub := s.connect(0, "writer")

@@ -6,7 +6,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// A replay may outlast an upgrade. A replica that restarts meanwhile must decide as the others do.
+// A retained send may outlast an upgrade. A replica that restarts meanwhile must decide as the others do.
 func TestRecordOfFormat1SurvivesRestart(t *testing.T) {
 	row := func(l *Topics) *shoalpb.ReplayRow {
 		r := &shoalpb.ReplayRow{}

@@ -1,5 +1,5 @@
 // Package live keeps an old retained message from following a newer message of its topic. A shard sends retained
-// messages to a new subscription page by page, which is called a replay. Meanwhile the session also gets live messages.
+// messages to a new subscription page by page, which is called a retained send. Meanwhile the session also gets live messages.
 // Topics records their topics, so that later pages can leave out what is out of date.
 package live
 
@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// MaxBytes limits the memory for the topics of all replays of a session. A replay may wait for its
+	// MaxBytes limits the memory for the topics of all retained sends of a session. A retained send may wait for its
 	// client for weeks, so it cannot track every topic. Forgetting a topic costs little: the session may
 	// get its retained message a second time.
 	MaxBytes = 1 << 20
@@ -32,7 +32,7 @@ const (
 	maxUnhashedBytes = 256
 )
 
-// Topics are the topics of new messages since a replay began.
+// Topics are the topics of new messages since a retained send began.
 type Topics struct {
 	byName map[string]*Topic
 	bytes  int
@@ -56,11 +56,11 @@ type Topic struct {
 	publishers []string
 	// Last is the index of the entry with the latest message.
 	Last uint64
-	// Given: a message took the place of the topic's retained message in the replay, with
+	// Given: a message took the place of the topic's retained message in the retained send, with
 	// RETAIN 1.
 	Given bool
 	older bool // see Age
-	// missed: the queue has lost the latest message. owed: the replay has passed the topic without that
+	// missed: the queue has lost the latest message. owed: the retained send has passed the topic without that
 	// message, and must come back to it.
 	missed, owed bool
 	// body is the number of the latest message that the queue took, 0 if it is not known.
@@ -117,7 +117,7 @@ func (l *Topics) Find(name string) *Topic {
 }
 
 // Add records a message that a client published to a topic, in the entry at an index. given
-// says that it took the place of the topic's retained message in the replay.
+// says that it took the place of the topic's retained message in the retained send.
 func (l *Topics) Add(name, client string, index uint64, given bool) {
 	t := l.add(name, []string{})
 	if t.publishers == nil {
@@ -132,7 +132,7 @@ func (l *Topics) Add(name, client string, index uint64, given bool) {
 	}
 }
 
-// Missed records a message that the session did not get, because its queue was full. The replay has to
+// Missed records a message that the session did not get, because its queue was full. The retained send has to
 // bring it, or a newer one, from a page that was read later.
 func (l *Topics) Missed(name, client string, index uint64) {
 	t := l.add(name, []string{})
@@ -215,7 +215,7 @@ func (l *Topics) put(name string, t *Topic) {
 	}
 }
 
-// Passed forgets a topic that the replay has passed.
+// Passed forgets a topic that the retained send has passed.
 func (l *Topics) Passed(name string) {
 	name = l.Key(name)
 	if t := l.byName[name]; t != nil {
@@ -238,7 +238,7 @@ func (t *Topic) size(name string) int {
 }
 
 // MayBeValue reports whether the next message of the topic may take the place of its
-// retained message in the replay.
+// retained message in the retained send.
 func (t *Topic) MayBeValue() bool { return t == nil || t.publishers != nil && !t.Given }
 
 // IsFrom reports whether the client may have published one of the messages.
@@ -246,7 +246,7 @@ func (t *Topic) IsFrom(client string) bool {
 	return t.publishers == nil || slices.Contains(t.publishers, client)
 }
 
-// Record adds the topics to the row of the replay.
+// Record adds the topics to the row of the retained send.
 func (l *Topics) Record(row *shoalpb.ReplayRow) {
 	if l.forgotten != nil {
 		row.Seen = append(row.Seen, &shoalpb.LiveRow{Last: l.forgotten.Last, Missed: l.forgotten.missed})

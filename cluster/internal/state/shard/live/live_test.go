@@ -20,7 +20,7 @@ type seen struct {
 	given      bool
 }
 
-// TestRandom records messages at random, as a replay that passes some topics. The record must
+// TestRandom records messages at random, as a retained send that passes some topics. The record must
 // say what a plain map says, also after it was written and read back.
 func TestRandom(t *testing.T) {
 	clients := []string{"a", "b", "c"}
@@ -107,7 +107,7 @@ func TestRecordIsOneOfMany(t *testing.T) {
 	}
 }
 
-// TestBound: what a replay remembers is bounded, whatever it consists of, also if it is written and read
+// TestBound: what a retained send remembers is bounded, whatever it consists of, also if it is written and read
 // back in between. What it forgets it knows by the index of the entry.
 func TestBound(t *testing.T) {
 	if testing.Short() {

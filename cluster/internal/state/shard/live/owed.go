@@ -7,9 +7,9 @@ import (
 )
 
 // This file handles the topics whose latest message the session's queue has lost, from
-// logformat.FormatFlow on. A page that was read before that message lacks it. The replay still moves past
+// logformat.FormatFlow on. A page that was read before that message lacks it. The retained send still moves past
 // such a topic, because otherwise a topic that changes all the time would hold up the others. The
-// replay then owes the topic, and comes back to it later.
+// retained send then owes the topic, and comes back to it later.
 
 // account adds a record to the counts of l (sign 1), or removes it (-1). Call it before and after each
 // change.
@@ -66,7 +66,7 @@ func (l *Topics) Refused(name string) {
 // PushedOut records that newer messages have pushed a retained one out of the queue, in the entry at
 // an index. body is the message's number; the caller cannot name the topic, because the message may
 // have left memory. value says that the message had taken the place of the retained message in the
-// replay.
+// retained send.
 func (l *Topics) PushedOut(body uint64, value bool, index uint64) {
 	name, latest := l.byBody[body]
 	switch {
@@ -131,15 +131,15 @@ func (l *Topics) Lacks(read uint64, within func(name string) bool, most int) (na
 	return names, size <= most || len(names) == 0
 }
 
-// Owe records that the replay has passed a topic of Lacks.
+// Owe records that the retained send has passed a topic of Lacks.
 func (l *Topics) Owe(name string) { l.update(name, func(t *Topic) { t.owed = true }) }
 
-// Owes reports whether the replay has to come back to a topic.
+// Owes reports whether the retained send has to come back to a topic.
 func (l *Topics) Owes(name string) bool {
 	return l.owedBytes > 0 && l.byName[name] != nil && l.byName[name].owed
 }
 
-// OwesAny reports whether the replay has to come back to any topic.
+// OwesAny reports whether the retained send has to come back to any topic.
 func (l *Topics) OwesAny() bool { return l.owedBytes > 0 }
 
 // Owed returns up to most owed topics, first those that have been quiet for longest.

@@ -6,8 +6,8 @@ import (
 )
 
 // This file tracks the topics whose latest live message was plain: it had no RETAIN. Their retained messages are older,
-// so the replay leaves them out. No later page can make up for a forgotten topic of this kind, and most have no retained
-// message at all. So they are kept as hashes, until the replay ends.
+// so the retained send leaves them out. No later page can make up for a forgotten topic of this kind, and most have no retained
+// message at all. So they are kept as hashes, until the retained send ends.
 
 // plainBytes is the memory of one such topic.
 const plainBytes = 16
@@ -44,5 +44,5 @@ func (l *Topics) EndsPlain(name string) bool {
 	return ok
 }
 
-// Anew returns what a replay that starts again still has to know.
+// Anew returns what a retained send that starts again still has to know.
 func (l *Topics) Anew() Topics { return Topics{plain: l.plain} }

@@ -16,7 +16,7 @@ type Ref struct {
 	Body *body.Body // the message; nil once the entry is finished
 	From *Origin    // nil if the entry has no Subscription Identifiers and is not for a Shared Subscription
 	Flag Flag
-	// Late is how many milliseconds after its body the entry was made, if a replay has found the body in a cache.
+	// Late is how many milliseconds after its body the entry was made, if a retained send has found the body in a cache.
 	Late uint32
 }
 

@@ -50,7 +50,7 @@ type Counts struct {
 	Names uint32
 	// Heavy is how many extra entries are charged for long lists: see queue.Ref.Heavy.
 	Heavy uint32
-	// Noted is the memory of the topics that replays track, in bytes: see package live.
+	// Noted is the memory of the topics that retained sends track, in bytes: see package live.
 	Noted uint64
 	// Exchanges counts unfinished QoS 2 messages of durable publishers.
 	Exchanges uint32
@@ -208,7 +208,7 @@ func (b *Book) CountQueued(p *Payer, more, heavy int) {
 	b.total.Heavy += uint32(heavy)
 }
 
-// CountNoted adds more bytes, which may be negative, to the topics that the replays of p track.
+// CountNoted adds more bytes, which may be negative, to the topics that the retained sends of p track.
 func (b *Book) CountNoted(p *Payer, more int) {
 	if b.suspended {
 		if more != 0 {
@@ -220,7 +220,7 @@ func (b *Book) CountNoted(p *Payer, more int) {
 	b.total.Noted += uint64(more)
 }
 
-// MayNote reports whether the replays of a user may track more topics.
+// MayNote reports whether the retained sends of a user may track more topics.
 func (b *Book) MayNote(bound uint64, p *Payer) bool {
 	return Left(Free(bound, b.total.Noted), p.Noted) > 0
 }

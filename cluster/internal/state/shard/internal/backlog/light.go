@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// Live messages of QoS 0 bypass the queue, but the pages of a replay do not, nor do messages that a member of a Shared
+// Live messages of QoS 0 bypass the queue, but the pages of a retained send do not, nor do messages that a member of a Shared
 // Subscription has passed on. Their entries are light (queue.Flag.IsLight): they count for none of the limits of
 // acknowledged messages. One limit for all queues bounds them. A page must not pass older messages of its topics, so it goes
 // behind a tail, where its records count like any others until they reach the head.
@@ -16,7 +16,7 @@ const (
 	// The light entries of a shard may take these parts of its limit for all queues, and of its disk budget.
 	lightDivisor     = 8
 	lightDiskDivisor = 64
-	// minLightEntries and minLightBytes are enough for a fast replay, however low those limits are. maxLightBytes bounds
+	// minLightEntries and minLightBytes are enough for a fast retained send, however low those limits are. maxLightBytes bounds
 	// what they take of a large disk.
 	minLightEntries = 8192
 	minLightBytes   = 1 << 20
@@ -93,7 +93,7 @@ func (st *Store) mostLightBytes() int {
 }
 
 // LightRoom reduces the room for a page if there are too many light entries. Then a queue gets a small page, and only
-// when its client has read the last one. So clients that hang stop no other replay.
+// when its client has read the last one. So clients that hang stop no other retained send.
 func (st *Store) LightRoom(h Handle, messages, bytes int) (int, int) {
 	mostEntries := max(st.limits.Queued/lightDivisor, minLightEntries)
 	switch {

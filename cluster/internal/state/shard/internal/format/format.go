@@ -67,17 +67,17 @@ type Rules struct {
 	RetainedValuesStay bool // a larger value has a reserve, and one whose publisher is refused leaves the former in place
 	ExchangesKeepOrder bool // a new connection waits for its client's QoS 2 messages in outboxes
 
-	// Replays.
+	// Retained sends.
 
 	LiveReplacesRetained  bool // a live message takes the place of the retained one
-	LiveStaysLive         bool // but not for a subscription that is older than its replay or its connection
+	LiveStaysLive         bool // but not for a subscription that is older than its retained send or its connection
 	CachesPages           bool // the large messages of pages stay for a while, and later pages may refer to them
-	TracksLiveTopics      bool // a replay knows who published each live message, and whether it was dropped
-	QueuesQoS0            bool // QoS 0 messages go through the queue to keep their order with a replay
-	ProtectedValues       bool // newer messages do not push the entries of a replay out
-	OwedTopics            bool // a replay reads a topic again whose latest message was dropped
+	TracksLiveTopics      bool // a retained send knows who published each live message, and whether it was dropped
+	QueuesQoS0            bool // QoS 0 messages go through the queue to keep their order with a retained send
+	ProtectedValues       bool // newer messages do not push the entries of a retained send out
+	OwedTopics            bool // a retained send reads a topic again whose latest message was dropped
 	ForcedPages           bool // a queue that never gets short still gets pages
-	PlainReplacesRetained bool // a replay leaves out a topic whose latest live message had no RETAIN
+	PlainReplacesRetained bool // a retained send leaves out a topic whose latest live message had no RETAIN
 	QueuesRetained        bool // a connected session's retained messages are queued even with QoS 0
 
 	// Shared Subscriptions.

@@ -26,7 +26,7 @@ func (f *valueFixture) plain(name, payload string) {
 	f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: m}})
 }
 
-// TestPendingSubscriptionGetsTheValues: what came by an earlier route does not keep the replay from bringing a newer value. A
+// TestPendingSubscriptionGetsTheValues: what came by an earlier route does not keep the retained send from bringing a newer value. A
 // subscription that is in force loses nothing meanwhile.
 func TestPendingSubscriptionGetsTheValues(t *testing.T) {
 	for qos := range uint32(2) {
@@ -52,7 +52,7 @@ func TestPendingSubscriptionReadsAgain(t *testing.T) {
 	f.expect("a2*")
 }
 
-// TestPendingEnds: each way to a SUBACK lets the subscription match, and so does a page that leaves the replay running.
+// TestPendingEnds: each way to a SUBACK lets the subscription match, and so does a page that leaves the retained send running.
 func TestPendingEnds(t *testing.T) {
 	for name, end := range map[string]func(*valueFixture){
 		"command": func(f *valueFixture) {

@@ -7,7 +7,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// establishedFixture has a session with a subscription to #, and the replay for a SUBSCRIBE of sub.
+// establishedFixture has a session with a subscription to #, and the retained send for a SUBSCRIBE of sub.
 func establishedFixture(t *testing.T, sub *shoalpb.Subscription) *valueFixture {
 	f := &valueFixture{fixture: newFixture(t, New(testConfig())), rows: memRows{}}
 	f.format, f.fixture.eff = logformat.FormatRoom, &f.eff
@@ -51,7 +51,7 @@ func TestLiveAddsNoValuesToABacklog(t *testing.T) {
 	f.live("b", "b3", "p")
 	f.page(f.index, OwedTopics, 0)
 	f.conn = f.open("s")
-	if f.expect("a1 b1 a1* b2 b2* b3"); f.m.Stats().Replays != 0 {
+	if f.expect("a1 b1 a1* b2 b2* b3"); f.m.Stats().RetainedSends != 0 {
 		t.Error("the replay goes on")
 	}
 }

@@ -8,9 +8,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestReplayForgets: topics that came live are remembered until a page passes them. If there are too many,
+// TestRetainedSendForgets: topics that came live are remembered until a page passes them. If there are too many,
 // those until then are forgotten, and a page brings them again.
-func TestReplayForgets(t *testing.T) {
+func TestRetainedSendForgets(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("s")
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
@@ -44,9 +44,9 @@ func TestReplayForgets(t *testing.T) {
 	}
 }
 
-// TestReplayWaitsForRoom: the leader is not told to try again and again when the
+// TestRetainedSendWaitsForRoom: the leader is not told to try again and again when the
 // next message is too large for what is left of the queue.
-func TestReplayWaitsForRoom(t *testing.T) {
+func TestRetainedSendWaitsForRoom(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.do(&shoalpb.Command{Open: &shoalpb.Open{
 		Client: "s", ExpiryS: 60, Window: 32, Limits: &shoalpb.QueueLimits{Bytes: 30},
@@ -57,7 +57,7 @@ func TestReplayWaitsForRoom(t *testing.T) {
 	f.append("0123456789", 1)
 	for _, want := range []int{1, 0} {
 		n := 0
-		f.m.Replays(func(r PageRequest) bool {
+		f.m.NextPages(func(r PageRequest) bool {
 			n++
 			f.propose(&shoalpb.Proposal{Page: &shoalpb.Page{
 				Client: "s", Replay: r.ID, Group: 1, NextGroup: 2,
@@ -71,7 +71,7 @@ func TestReplayWaitsForRoom(t *testing.T) {
 	}
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: conn, Seqs: []uint64{1}}})
 	n := 0
-	f.m.Replays(func(PageRequest) bool { n++; return true })
+	f.m.NextPages(func(PageRequest) bool { n++; return true })
 	if n != 1 {
 		t.Fatal("the replay does not go on")
 	}

@@ -24,7 +24,7 @@ type lastValues struct {
 	registers map[string]*shoalpb.Message
 	half      func()            // what is left to do for the latest message
 	last      map[string]string // what the client got last of each topic
-	excused   map[string]bool   // topics of which the queue dropped a message that no replay could bring any more
+	excused   map[string]bool   // topics of which the queue dropped a message that no retained send could bring any more
 	text      int
 }
 
@@ -80,7 +80,7 @@ func (v *lastValues) client() {
 	}
 }
 
-// readPage reads up to most messages for a replay, as its leader does.
+// readPage reads up to most messages for a retained send, as its leader does.
 func readPage(m *Machine, r PageRequest, registers map[string]*shoalpb.Message, most int) *shoalpb.Page {
 	p := &shoalpb.Page{Client: r.Client, Replay: r.ID, Group: r.Group, After: r.After, Force: r.Force}
 	if r.After == "" || r.Live {
@@ -108,14 +108,14 @@ func readPage(m *Machine, r PageRequest, registers map[string]*shoalpb.Message, 
 	return p
 }
 
-// page brings a page while others publish. It returns false if no replay can go on.
+// page brings a page while others publish. It returns false if no retained send can go on.
 func (v *lastValues) page(busy bool) bool {
 	pause := func() {
 		for n := rapid.IntRange(0, 3).Draw(v.T, "meanwhile"); busy && n > 0; n-- {
 			v.publish()
 		}
 	}
-	r, ok := v.m.ReplayOf("s")
+	r, ok := v.m.NextPageOf("s")
 	if !ok || r.Messages == 0 {
 		return false
 	}
@@ -169,7 +169,7 @@ func TestLastValues(outer *testing.T) {
 			}
 		}
 		v.flush()
-		for n := 0; v.m.Stats().Replays > 0; n++ {
+		for n := 0; v.m.Stats().RetainedSends > 0; n++ {
 			v.client()
 			if v.page(false); n > 1000 {
 				t.Fatal("the replay does not end")
@@ -194,9 +194,9 @@ func TestLastValues(outer *testing.T) {
 	outer.Log(excused, "topics were excused")
 }
 
-// TestReplayWhileQueueStaysFull: more messages come than a client reads, so its queue is full all the time. It gets each
+// TestRetainedSendWhileQueueStaysFull: more messages come than a client reads, so its queue is full all the time. It gets each
 // topic that does not change once, while that lasts. Afterwards it has the last value of the others, and no value twice.
-func TestReplayWhileQueueStaysFull(t *testing.T) {
+func TestRetainedSendWhileQueueStaysFull(t *testing.T) {
 	for _, hot := range []string{"a/%d", "m/050/%d", "m/05%d", "z/%d"} {
 		for policy := range shoalpb.QueuePolicy_name {
 			name := fmt.Sprint(hot, " ", shoalpb.QueuePolicy(policy))
@@ -214,7 +214,7 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 			text := 0
 			step := func(publishes int) {
 				var p *shoalpb.Page
-				if r, ok := f.m.ReplayOf("s"); ok && r.Messages > 0 {
+				if r, ok := f.m.NextPageOf("s"); ok && r.Messages > 0 {
 					p = readPage(f.m, r, registers, r.Messages)
 				}
 				for i := 0; i < publishes && (!s.queue.Blocks() || s.queue.Len() < 100); i++ {
@@ -256,8 +256,8 @@ func TestReplayWhileQueueStaysFull(t *testing.T) {
 					t.Errorf("%s: the client has %s of %s, retained is %s", name, list[len(list)-1], topic, last)
 				}
 			}
-			if len(got) != len(registers) || f.m.Stats().Replays > 0 {
-				t.Errorf("%s: %d of %d topics have come, %d replays are left", name, len(got), len(registers), f.m.Stats().Replays)
+			if len(got) != len(registers) || f.m.Stats().RetainedSends > 0 {
+				t.Errorf("%s: %d of %d topics have come, %d replays are left", name, len(got), len(registers), f.m.Stats().RetainedSends)
 			}
 		}
 	}

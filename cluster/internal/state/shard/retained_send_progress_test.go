@@ -10,10 +10,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestReplayGoesOnBesideLongTopics: while a client waits for the retained messages of #, somebody publishes retained
+// TestRetainedSendGoesOnBesideLongTopics: while a client waits for the retained messages of #, somebody publishes retained
 // messages with a long topic, or a long Client Identifier, between the reading of each page and its commit. The
-// replay goes on: only that topic has to be read again.
-func TestReplayGoesOnBesideLongTopics(t *testing.T) {
+// retained send goes on: only that topic has to be read again.
+func TestRetainedSendGoesOnBesideLongTopics(t *testing.T) {
 	for name, hot := range map[string]*shoalpb.Message{
 		"topic":     value("z/"+strings.Repeat("x", 2000), "new", "q"),
 		"publisher": value("z", "new", strings.Repeat("q", 1000)),
@@ -44,9 +44,9 @@ func TestReplayGoesOnBesideLongTopics(t *testing.T) {
 	}
 }
 
-// TestReplayGoesOnBesideManyOthers: a user has more sessions whose replays wait for their clients than there is room
+// TestRetainedSendGoesOnBesideManyOthers: a user has more sessions whose retained sends wait for their clients than there is room
 // for what these remember. Others get their retained messages, also while new ones come.
-func TestReplayGoesOnBesideManyOthers(t *testing.T) {
+func TestRetainedSendGoesOnBesideManyOthers(t *testing.T) {
 	config := testConfig()
 	config.limits.HeldBytes = retainedsend.LiveTopicsDivisor * retainedsend.MinLiveTopicsBytes
 	f := newFixture(t, New(config))
@@ -65,7 +65,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 	}
 	subscribe(2, "s", "h/#")
 	for i := range 10 {
-		r, _ := f.m.ReplayOf("s")
+		r, _ := f.m.NextPageOf("s")
 		for k := range 10 {
 			f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: value(fmt.Sprint("h/z", k), "x", "p")}})
 		}
@@ -74,7 +74,7 @@ func TestReplayGoesOnBesideManyOthers(t *testing.T) {
 			Client: "s", Replay: r.ID, Group: r.Group, After: r.After, ReadIndex: r.Index, NextGroup: AllRegisters, NextAfter: name,
 			Messages: []*shoalpb.Message{value(name, "old", "p")},
 		}})
-		if now, _ := f.m.ReplayOf("s"); now.After != name {
+		if now, _ := f.m.NextPageOf("s"); now.After != name {
 			t.Fatalf("page %d is refused; replays remember %d bytes", i, f.m.quotas.Total().Noted)
 		}
 	}

@@ -83,7 +83,7 @@ func (a *returningApp) lead() {
 		a.propose(&shoalpb.Proposal{Page: a.page})
 		a.page = nil
 	}
-	r, ok := a.m.ReplayOf("app")
+	r, ok := a.m.NextPageOf("app")
 	if !ok || r.Messages == 0 {
 		return
 	}
@@ -122,7 +122,7 @@ func (a *returningApp) lose() {
 	}
 }
 
-// finish reads until the queue is empty and the replay is over.
+// finish reads until the queue is empty and the retained send is over.
 func (a *returningApp) finish() {
 	for steps := 0; a.queued("app") > 0 || a.m.sends.Sending() > 0; steps++ {
 		if steps == 1000 {
@@ -162,8 +162,8 @@ func TestValueOfQoS0FollowsTheTail(t *testing.T) {
 	})
 }
 
-// TestReplayBesideATail: no value follows a newer one, and every topic arrives, whatever the tail loses.
-func TestReplayBesideATail(t *testing.T) {
+// TestRetainedSendBesideATail: no value follows a newer one, and every topic arrives, whatever the tail loses.
+func TestRetainedSendBesideATail(t *testing.T) {
 	eachSeed(t, func(f seededSpill) {
 		a, loses := newReturningApp(f, 80), f.IntN(4) > 0
 		for range 20 + f.IntN(150) {
@@ -197,8 +197,8 @@ func TestReplayBesideATail(t *testing.T) {
 	})
 }
 
-// TestReplayBesideAnEndlessTail: reconnects add nothing to a long queue, and a client that never catches up still gets all topics.
-func TestReplayBesideAnEndlessTail(t *testing.T) {
+// TestRetainedSendBesideAnEndlessTail: reconnects add nothing to a long queue, and a client that never catches up still gets all topics.
+func TestRetainedSendBesideAnEndlessTail(t *testing.T) {
 	const backlog = 600
 	a := newReturningApp(seededSpill{newSpillFixture(t, tinyTails, 1<<20), rand.New(rand.NewPCG(1, 0))}, backlog)
 	for range 20 {
@@ -222,8 +222,8 @@ func TestReplayBesideAnEndlessTail(t *testing.T) {
 	}
 }
 
-// TestReplayBesideADroppingHead: the replay makes up for a retained message that is dropped after it has left the tail.
-func TestReplayBesideADroppingHead(t *testing.T) {
+// TestRetainedSendBesideADroppingHead: the retained send makes up for a retained message that is dropped after it has left the tail.
+func TestRetainedSendBesideADroppingHead(t *testing.T) {
 	a := newReturningApp(seededSpill{newSpillFixture(t, tinyTails, 1<<20), rand.New(rand.NewPCG(1, 0))}, queue.MinSendable)
 	a.refill()
 	a.fill(2, nil) // the head

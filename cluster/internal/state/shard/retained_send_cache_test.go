@@ -131,7 +131,7 @@ func TestOlderFormatCachesNothing(t *testing.T) {
 	f.expectImages(1)
 }
 
-// TestPageWithoutItsBodyIsReadAgain: nothing of it is queued, and the replay stays where it is.
+// TestPageWithoutItsBodyIsReadAgain: nothing of it is queued, and the retained send stays where it is.
 func TestPageWithoutItsBodyIsReadAgain(t *testing.T) {
 	small := &shoalpb.Message{Topic: "fw/0", Payload: []byte("7"), Qos: 1, Retain: true}
 	for name, remove := range map[string]func(*fleet){
@@ -148,15 +148,15 @@ func TestPageWithoutItsBodyIsReadAgain(t *testing.T) {
 			f.propose(&shoalpb.Proposal{Page: p})
 			f.expect("late")
 			f.propose(&shoalpb.Proposal{Page: f.readAgain("late", small, image("a", 1))})
-			if f.expect("late", small, image("a", 1)); f.m.Replaying("late") {
+			if f.expect("late", small, image("a", 1)); f.m.IsSendingRetained("late") {
 				t.Error("the replay goes on")
 			}
 		})
 	}
 }
 
-// TestReplayEndsWhileTheCacheChanges: after some refusals, a page carries its messages.
-func TestReplayEndsWhileTheCacheChanges(t *testing.T) {
+// TestRetainedSendEndsWhileTheCacheChanges: after some refusals, a page carries its messages.
+func TestRetainedSendEndsWhileTheCacheChanges(t *testing.T) {
 	f := newFleet(t)
 	f.read("late")
 	for i := range byte(retainedsend.MaxCacheMisses + 1) {

@@ -12,10 +12,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestReplayAfterPushedOut: a client is away during its replay. A live retained message got into its
-// queue, and was pushed out by newer ones. The replay must bring it, or the client never gets the value
+// TestRetainedSendAfterPushedOut: a client is away during its retained send. A live retained message got into its
+// queue, and was pushed out by newer ones. The retained send must bring it, or the client never gets the value
 // of that topic.
-func TestReplayAfterPushedOut(t *testing.T) {
+func TestRetainedSendAfterPushedOut(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.do(&shoalpb.Command{Close: &shoalpb.Close{Client: "s", Conn: f.conn, Drained: true}})
 	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20}) // drop-oldest, the default
@@ -28,9 +28,9 @@ func TestReplayAfterPushedOut(t *testing.T) {
 	f.expect("a1*")
 }
 
-// TestReplayKnowsBusyTopics: a topic that has just got a new message is not forgotten, however old the
+// TestRetainedSendKnowsBusyTopics: a topic that has just got a new message is not forgotten, however old the
 // first one is. Otherwise a page that was read before brings the older message after the newer one.
-func TestReplayKnowsBusyTopics(t *testing.T) {
+func TestRetainedSendKnowsBusyTopics(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
 	}
@@ -53,9 +53,9 @@ func TestReplayKnowsBusyTopics(t *testing.T) {
 	f.expect("x*")
 }
 
-// TestReplayOfManyPublishers: each run of mosquitto_pub has another Client Identifier. A replay that waits
+// TestRetainedSendOfManyPublishers: each run of mosquitto_pub has another Client Identifier. A retained send that waits
 // for its client must not remember them all.
-func TestReplayOfManyPublishers(t *testing.T) {
+func TestRetainedSendOfManyPublishers(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
 	}
@@ -70,9 +70,9 @@ func TestReplayOfManyPublishers(t *testing.T) {
 	}
 }
 
-// TestManyReplaysOfOneSession: what the replays of a session remember is bounded together. A client may
+// TestManyRetainedSendsOfOneSession: what the retained sends of a session remember is bounded together. A client may
 // subscribe to thousands of filters that match the same topics.
-func TestManyReplaysOfOneSession(t *testing.T) {
+func TestManyRetainedSendsOfOneSession(t *testing.T) {
 	if testing.Short() {
 		t.Skip("takes very many steps")
 	}

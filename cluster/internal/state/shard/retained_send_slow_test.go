@@ -13,10 +13,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// slowReplay is a client whose queue overflows now and then, while it waits for the retained messages of #. It returns
-// after how many pages the replay ended, how many messages of topics that do not change came, and of how many others
+// slowSend is a client whose queue overflows now and then, while it waits for the retained messages of #. It returns
+// after how many pages the retained send ended, how many messages of topics that do not change came, and of how many others
 // the last one.
-func slowReplay(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, burst, reads int, hot string) (pages, still, last int) {
+func slowSend(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, burst, reads int, hot string) (pages, still, last int) {
 	f := newFixture(t, New(testConfig()))
 	f.format = format
 	rnd := rand.New(rand.NewSource(1))
@@ -47,8 +47,8 @@ func slowReplay(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, b
 			f.do(&shoalpb.Command{Ack: ack})
 		}
 	}
-	for pages < 300 && f.m.Stats().Replays > 0 {
-		r, ok := f.m.ReplayOf("s")
+	for pages < 300 && f.m.Stats().RetainedSends > 0 {
+		r, ok := f.m.NextPageOf("s")
 		var p *shoalpb.Page
 		if ok && r.Messages > 0 {
 			pages++
@@ -92,16 +92,16 @@ func slowReplay(t *testing.T, format uint32, policy shoalpb.QueuePolicy, most, b
 	return pages, still, last
 }
 
-// TestReplayBesideFullQueue: a client reads steadily, but its queue overflows while each page is read. It gets the
+// TestRetainedSendBesideFullQueue: a client reads steadily, but its queue overflows while each page is read. It gets the
 // topics that do not change nevertheless.
-func TestReplayBesideFullQueue(t *testing.T) {
+func TestRetainedSendBesideFullQueue(t *testing.T) {
 	for _, hot := range []string{"a/%d", "m/050/%d", "z/%d"} {
 		for _, policy := range []shoalpb.QueuePolicy{shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT, shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, shoalpb.QueuePolicy_QUEUE_POLICY_REJECT} {
 			for _, x := range [][3]int{{10, 8, 10}, {10, 11, 10}, {10, 20, 10}, {100, 101, 100}, {100, 110, 40}} {
 				if policy == shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT && x[0] == 100 {
-					continue // the replay goes on until the queue overflows no more
+					continue // the retained send goes on until the queue overflows no more
 				}
-				pages, still, last := slowReplay(t, logformat.FormatTaken, policy, x[0], x[1], x[2], hot)
+				pages, still, last := slowSend(t, logformat.FormatTaken, policy, x[0], x[1], x[2], hot)
 				if still < 100 {
 					t.Errorf("%s, %v, %v: after %d pages the client has %d topics that do not change, and %d others", hot, policy, x, pages, still, last)
 				}

@@ -13,14 +13,14 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// modelReplay is a replay under way. It forgets no topic: random runs are short.
-type modelReplay struct {
+// modelSend is a retained send under way. It forgets no topic: random runs are short.
+type modelSend struct {
 	id     uint64
 	filter string
 	group  uint32
 	after  string
 	live   map[string]*modelLive
-	// established, of format 15: the subscription is older than the replay or the connection.
+	// established, of format 15: the subscription is older than the retained send or the connection.
 	established bool
 	// plain, of format 16, has the topics whose latest message had no RETAIN.
 	plain map[string]bool
@@ -40,22 +40,22 @@ func (l *modelLive) String() string {
 	return fmt.Sprint(l.publishers != nil, slices.Sorted(maps.Keys(l.publishers)), l.last, l.given, l.missed, l.owed)
 }
 
-// replay begins the replay that a subscription asks for.
+// retained send begins the retained send that a subscription asks for.
 func (m *model) replay(s *modelSession, sub *shoalpb.Subscription, existed bool, group uint32) {
 	if group == 0 || sub.RetainHandling == 2 || existed && sub.RetainHandling == 1 {
 		return
 	}
-	s.endReplay(sub.Filter)
+	s.endSend(sub.Filter)
 	m.replays++
-	s.replays = append(s.replays, &modelReplay{m.replays, sub.Filter, group, "", map[string]*modelLive{}, existed && m.format >= logformat.FormatRoom, map[string]bool{}})
+	s.replays = append(s.replays, &modelSend{m.replays, sub.Filter, group, "", map[string]*modelLive{}, existed && m.format >= logformat.FormatRoom, map[string]bool{}})
 }
 
-func (s *modelSession) endReplay(filter string) {
-	s.replays = slices.DeleteFunc(s.replays, func(r *modelReplay) bool { return r.filter == filter })
+func (s *modelSession) endSend(filter string) {
+	s.replays = slices.DeleteFunc(s.replays, func(r *modelSend) bool { return r.filter == filter })
 }
 
 // waitsFor tells whether r has not passed a topic. All registers are in shard 1.
-func (r *modelReplay) waitsFor(name string) bool {
+func (r *modelSend) waitsFor(name string) bool {
 	if l := r.live[name]; l != nil && l.owed {
 		return true
 	}
@@ -65,8 +65,8 @@ func (r *modelReplay) waitsFor(name string) bool {
 	return topic.MatchOne(r.filter, name) && (r.group < 1 || r.group == 1 && name > r.after)
 }
 
-// live notes a message that the session got, as a replay's value or not.
-func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e *modelEntry) {
+// live notes a message that the session got, as a retained send's value or not.
+func (m *model) live(replays []*modelSend, msg *shoalpb.Message, value bool, e *modelEntry) {
 	for _, r := range replays {
 		if !msg.Retain || !topic.MatchOne(r.filter, msg.Topic) {
 			continue
@@ -98,7 +98,7 @@ func (m *model) live(replays []*modelReplay, msg *shoalpb.Message, value bool, e
 }
 
 // missed notes a message that did not fit into the queue.
-func (m *model) missed(replays []*modelReplay, msg *shoalpb.Message) {
+func (m *model) missed(replays []*modelSend, msg *shoalpb.Message) {
 	for _, r := range replays {
 		if !msg.Retain || m.format < logformat.FormatTaken || !r.waitsFor(msg.Topic) {
 			continue
@@ -116,7 +116,7 @@ func (m *model) missed(replays []*modelReplay, msg *shoalpb.Message) {
 	}
 }
 
-// forgetLive notes that a message was pushed out of the queue: the replays know nothing any more of what
+// forgetLive notes that a message was pushed out of the queue: the retained sends know nothing any more of what
 // came until now. The empty topic stands for all.
 func (m *model) forgetLive(s *modelSession, e *modelEntry) {
 	for _, r := range s.replays {
@@ -157,8 +157,8 @@ func (m *model) mayHaveValue(s *modelSession) bool {
 	return m.format >= logformat.FormatFlow && messages >= 0 && bytes >= 0
 }
 
-// isValue tells whether a message is the value of a replay.
-func (m *model) isValue(s *modelSession, replays []*modelReplay, msg *shoalpb.Message) bool {
+// isValue tells whether a message is the value of a retained send.
+func (m *model) isValue(s *modelSession, replays []*modelSend, msg *shoalpb.Message) bool {
 	for _, r := range replays {
 		l := r.live[msg.Topic]
 		if msg.Publisher == s.client && s.subs[r.filter].NoLocal {
@@ -189,7 +189,7 @@ func (m *model) joins(s *modelSession, name string) bool {
 		return false
 	}
 	return slices.ContainsFunc(s.queue, func(e *modelEntry) bool { return e.qos == 0 }) ||
-		slices.ContainsFunc(s.replays, func(r *modelReplay) bool { return r.waitsFor(name) })
+		slices.ContainsFunc(s.replays, func(r *modelSend) bool { return r.waitsFor(name) })
 }
 
 func (m *model) page(p *shoalpb.Page) {
@@ -203,7 +203,7 @@ func (m *model) page(p *shoalpb.Page) {
 			return
 		}
 	}
-	i := slices.IndexFunc(s.replays, func(r *modelReplay) bool {
+	i := slices.IndexFunc(s.replays, func(r *modelSend) bool {
 		return r.id == p.Replay && (p.Group == OwedTopics || r.group == p.Group && r.after == p.After)
 	})
 	if i < 0 {
@@ -277,7 +277,7 @@ func (m *model) page(p *shoalpb.Page) {
 		}
 	}
 	if r.group == 0 {
-		s.endReplay(r.filter)
+		s.endSend(r.filter)
 		if slices.ContainsFunc(slices.Collect(maps.Values(r.live)), func(l *modelLive) bool { return l.owed }) {
 			r.group, r.after, s.replays = OwedTopics, "", append(s.replays, r)
 		}
@@ -294,7 +294,7 @@ func (m *model) hasRoom(s *modelSession, list ...*modelEntry) bool {
 	return messages >= 0 && bytes >= 0 && m.mayQueue(s, len(list)-1)
 }
 
-func (s *modelSession) replayLines() (lines []string) {
+func (s *modelSession) sendLines() (lines []string) {
 	for i, r := range s.replays {
 		var plain []uint64
 		for name := range r.plain {
@@ -307,8 +307,8 @@ func (s *modelSession) replayLines() (lines []string) {
 	return lines
 }
 
-// replayLines is the same of a Machine.
-func replayLines(s *session) (lines []string) {
+// sendLines is the same of a Machine.
+func sendLines(s *session) (lines []string) {
 	for i, row := range sendRows(s) {
 		live := map[string]*modelLive{}
 		for _, name := range row.Live {
@@ -326,7 +326,7 @@ func replayLines(s *session) (lines []string) {
 	return lines
 }
 
-// pages are where the next page of each replay begins.
+// pages are where the next page of each retained send begins.
 func (m *model) pages() (list []*shoalpb.Page) {
 	for _, client := range slices.Sorted(maps.Keys(m.sessions)) {
 		for _, r := range m.sessions[client].replays {

@@ -12,7 +12,7 @@ import (
 )
 
 // valueFixture is a shard with one session that has subscribed to # and is owed a
-// replay. Topics of the form "2/…" have their registers in shard 2, all others here.
+// retained send. Topics of the form "2/…" have their registers in shard 2, all others here.
 type valueFixture struct {
 	*fixture
 	conn uint64
@@ -96,10 +96,10 @@ func (f *valueFixture) restore() {
 	f.m = f.restored(f.rows).m
 }
 
-// TestReplayValue: the first live message of a topic that a replay has not passed is its
+// TestRetainedSendValue: the first live message of a topic that a retained send has not passed is its
 // value, with RETAIN 1 (*); the page leaves the topic out. One that it has passed is a
 // live message, and so is what clears a topic.
-func TestReplayValue(t *testing.T) {
+func TestRetainedSendValue(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.live("a", "a1", "p")
 	f.live("a", "a2", "p")
@@ -116,10 +116,10 @@ func TestReplayValue(t *testing.T) {
 	f.expect("a1* a2  x1* b0* b1 y1* z0*")
 }
 
-// TestReplayInOrderOfLevels: retained messages come in the order of topics, level by level, in which "a-b" follows
-// "a/b". So a live message of "a-b" is newer than one that comes on the next page. A replay that an older build has
+// TestRetainedSendInOrderOfLevels: retained messages come in the order of topics, level by level, in which "a-b" follows
+// "a/b". So a live message of "a-b" is newer than one that comes on the next page. A retained send that an older build has
 // begun begins anew.
-func TestReplayInOrderOfLevels(t *testing.T) {
+func TestRetainedSendInOrderOfLevels(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.page(f.index, 1, 1, value("a/b", "1", "p"))
 	f.page(f.index, AllRegisters, AllRegisters)
@@ -136,10 +136,10 @@ func TestReplayInOrderOfLevels(t *testing.T) {
 	f.expect("1* 2 2* 1*")
 }
 
-// TestReplayValueOfTwoWriters: a value whose publisher's messages did not come live is
+// TestRetainedSendValueOfTwoWriters: a value whose publisher's messages did not come live is
 // newer than what came before the page was asked for, and may be older than what came
 // later: then it is asked for again, with the rest of the page.
-func TestReplayValueOfTwoWriters(t *testing.T) {
+func TestRetainedSendValueOfTwoWriters(t *testing.T) {
 	for _, restored := range []bool{false, true} {
 		f := newValueFixture(t, 1)
 		f.live("b", "b1", "p")
@@ -159,15 +159,15 @@ func TestReplayValueOfTwoWriters(t *testing.T) {
 		}
 		f.page(f.index, 1, 0, value("c", "c0", "q"), value("d", "d0", "q"))
 		f.expect("b1* c1* a0* b0 c0 d0*")
-		if f.m.Stats().Replays != 0 {
+		if f.m.Stats().RetainedSends != 0 {
 			t.Error("the replay goes on")
 		}
 	}
 }
 
-// TestReplayQoS0: retained messages of QoS 0 in effect never come after a newer live one:
+// TestRetainedSendQoS0: retained messages of QoS 0 in effect never come after a newer live one:
 // that waits in the queue behind them, whoever published it with which QoS.
-func TestReplayQoS0(t *testing.T) {
+func TestRetainedSendQoS0(t *testing.T) {
 	for _, granted := range []uint32{0, 1} {
 		publish := (*valueFixture).liveQoS0
 		if granted == 0 {
@@ -194,8 +194,8 @@ func TestReplayQoS0(t *testing.T) {
 	}
 }
 
-// TestReplayQoS0Full: what joins the queue pushes nothing out of it.
-func TestReplayQoS0Full(t *testing.T) {
+// TestRetainedSendQoS0Full: what joins the queue pushes nothing out of it.
+func TestRetainedSendQoS0Full(t *testing.T) {
 	f := newValueFixture(t, 0)
 	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1})
 	f.live("a", "a1", "p")
@@ -206,9 +206,9 @@ func TestReplayQoS0Full(t *testing.T) {
 	}
 }
 
-// TestSystemTopicsBypassReplay: what only the server publishes has no retained message that a
-// replay could bring. It must not go through the log, because it comes again and again.
-func TestSystemTopicsBypassReplay(t *testing.T) {
+// TestSystemTopicsBypassRetainedSend: what only the server publishes has no retained message that a
+// retained send could bring. It must not go through the log, because it comes again and again.
+func TestSystemTopicsBypassRetainedSend(t *testing.T) {
 	f := newValueFixture(t, 0)
 	f.do(&shoalpb.Command{Subscribe: &shoalpb.Subscribe{
 		Client: "s", Conn: f.conn, Subscriptions: []*shoalpb.Subscription{{Filter: "$SYS/#"}}, Replay: []uint32{1},
@@ -228,10 +228,10 @@ func TestSystemTopicsBypassReplay(t *testing.T) {
 	}
 }
 
-// TestReplayKeepsQoS: the shard's route still has QoS 0, for an older subscriber, when a client subscribes with
+// TestRetainedSendKeepsQoS: the shard's route still has QoS 0, for an older subscriber, when a client subscribes with
 // QoS 1. A retained message of QoS 1 that is published now comes beside the log, with its QoS in m.Qos. It must not
 // take the place of the retained message with QoS 0: the client loses it if its connection breaks.
-func TestReplayKeepsQoS(t *testing.T) {
+func TestRetainedSendKeepsQoS(t *testing.T) {
 	f := newValueFixture(t, 1)
 	m := value("a", "a1", "p") // QoS 1, acknowledged to its publisher
 	f.m.MatchVolatile(m, nil, func(v Volatile) bool {
@@ -247,9 +247,9 @@ func TestReplayKeepsQoS(t *testing.T) {
 	f.expect("a1*")
 }
 
-// TestReplayAfterFullQueue: a live message did not fit into the queue while a replay waits for its topic. The replay
+// TestRetainedSendAfterFullQueue: a live message did not fit into the queue while a retained send waits for its topic. The retained send
 // must bring it, even if the client has got an older message of the same publisher: otherwise it keeps that for ever.
-func TestReplayAfterFullQueue(t *testing.T) {
+func TestRetainedSendAfterFullQueue(t *testing.T) {
 	f := newValueFixture(t, 1)
 	f.setLimits("s", &shoalpb.QueueLimits{Messages: 1, Bytes: 1 << 20, Policy: shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW})
 	f.live("a", "a1", "p")

@@ -11,13 +11,13 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestStormPausesOnlyKnownRoutes: the replay of a new route begins when that is visible. A repeated
+// TestStormPausesOnlyKnownRoutes: the retained send of a new route begins when that is visible. A repeated
 // subscription has no such moment, and waits for others.
 func TestStormPausesOnlyKnownRoutes(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		x.showRoutes()
-		x.FlushTime.Store(int64(time.Millisecond)) // or the directory may have the new route before the replay begins
+		x.FlushTime.Store(int64(time.Millisecond)) // or the directory may have the new route before the retained send begins
 		conn := x.open("a", &shoalpb.Open{Client: "c", ExpiryS: 60})
 		for !x.Peers.Cycle.IsStorm() {
 			x.Peers.Cycle.Join(new(batching.Ticket), batching.Open, func(bool) {})
@@ -29,7 +29,7 @@ func TestStormPausesOnlyKnownRoutes(t *testing.T) {
 			}})
 			time.Sleep(task.Beat(stormSearchInterval) - time.Millisecond)
 			x.g.Read(func(m *Machine) {
-				if waits := m.Replaying("c"); waits != isKnown {
+				if waits := m.IsSendingRetained("c"); waits != isKnown {
 					t.Errorf("the route is known: %v; the replay waits for the beat: %v", isKnown, waits)
 				}
 			})

@@ -15,8 +15,8 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// snapshotFixture has a session with a subscription to old/#, and a SUBSCRIBE of + and +/marker whose replay has not begun.
-func snapshotFixture(t *testing.T, qos uint32) *valueFixture {
+// holdFixture has a session with a subscription to old/#, and a SUBSCRIBE of + and +/marker whose retained send has not begun.
+func holdFixture(t *testing.T, qos uint32) *valueFixture {
 	f := &valueFixture{fixture: newFixture(t, New(testConfig())), rows: memRows{}}
 	f.format, f.fixture.eff = logformat.FormatShortages, &f.eff
 	f.conn = f.open("s")
@@ -37,7 +37,7 @@ func (f *valueFixture) ack(seqs ...uint64) {
 	f.do(&shoalpb.Command{Ack: &shoalpb.Ack{Client: "s", Conn: f.conn, Seqs: seqs}})
 }
 
-func (f *valueFixture) expectNoSnapshot() {
+func (f *valueFixture) expectNoHold() {
 	f.t.Helper()
 	if _, hasHeld := f.m.sends.NextRelease(); hasHeld || f.m.sends.HasMoved() || f.m.sends.Holding() > 0 {
 		f.t.Errorf("%d sessions still have holds; messages: %t", f.m.sends.Holding(), hasHeld)
@@ -46,7 +46,7 @@ func (f *valueFixture) expectNoSnapshot() {
 
 // TestLiveMessagesWaitForRetained: only what an older subscription brings, or what replaces a retained message, passes.
 func TestLiveMessagesWaitForRetained(t *testing.T) {
-	f := snapshotFixture(t, 1)
+	f := holdFixture(t, 1)
 	f.plain("a", "a1")
 	f.plain("x/marker", "marker")
 	f.plain("old/marker", "old")
@@ -60,12 +60,12 @@ func TestLiveMessagesWaitForRetained(t *testing.T) {
 	f.plain("a", "a2")
 	f.expect("old c1* a0* b0* a1 marker c2 a2")
 	f.ack(1, 2, 3, 4, 5, 6, 7, 8)
-	f.expectNoSnapshot()
+	f.expectNoHold()
 }
 
 // TestNoValueOvertakesWaitingMessage: neither live, nor in a page that was read before the wait began.
 func TestNoValueOvertakesWaitingMessage(t *testing.T) {
-	f := snapshotFixture(t, 1)
+	f := holdFixture(t, 1)
 	f.plain("a", "a1")
 	f.page(0, AllRegisters, 0, value("a", "a2", "p"))
 	f.live("a", "a2", "p")
@@ -76,7 +76,7 @@ func TestNoValueOvertakesWaitingMessage(t *testing.T) {
 
 // TestQoS0WaitsUntilPagesAreRead: it would overtake them in the queue.
 func TestQoS0WaitsUntilPagesAreRead(t *testing.T) {
-	f := snapshotFixture(t, 1)
+	f := holdFixture(t, 1)
 	f.page(f.index, AllRegisters, 0, value("a", "a0", "p"), value("b", "b0", "p"))
 	m := &shoalpb.Message{Topic: "a", Payload: []byte("a1")}
 	f.m.MatchVolatile(m, nil, func(v Volatile) bool {
@@ -93,7 +93,7 @@ func TestQoS0WaitsUntilPagesAreRead(t *testing.T) {
 	f.expect("b0*")
 	f.ack(2)
 	f.expect("beside:a1")
-	f.expectNoSnapshot()
+	f.expectNoHold()
 }
 
 // TestWaitingMessagesPass: however the wait ends, they are queued in order, and no page brings an older value afterwards.
@@ -132,13 +132,13 @@ func TestWaitingMessagesPass(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := snapshotFixture(t, 1)
+			f := holdFixture(t, 1)
 			f.plain("a", "a1")
 			f.plain("b", "b1")
 			f.restore()
 			f.expect("")
 			more := end(f)
-			f.expectNoSnapshot()
+			f.expectNoHold()
 			f.page(f.index, AllRegisters, 0, value("a", "a0", "p"))
 			if got := f.got(); got != "a1 b1"+more {
 				t.Errorf("got %.50s", got)
@@ -149,24 +149,24 @@ func TestWaitingMessagesPass(t *testing.T) {
 
 // TestWaitingMessageExpires: the wait counts towards its Message Expiry Interval.
 func TestWaitingMessageExpires(t *testing.T) {
-	f := snapshotFixture(t, 1)
+	f := holdFixture(t, 1)
 	f.do(&shoalpb.Command{Append: &shoalpb.Append{Message: &shoalpb.Message{Topic: "a", Payload: []byte("a1"), Qos: 1, ExpiryMs: new(uint64(1000))}}})
 	f.plain("b", "b1")
 	f.tick(retainedsend.MaxStallMs)
 	f.expect("b1")
 }
 
-// TestEndedSessionLeavesNoSnapshot: its waiting messages end with it, like its queue.
-func TestEndedSessionLeavesNoSnapshot(t *testing.T) {
-	f := snapshotFixture(t, 1)
+// TestEndedSessionLeavesNoHold: its waiting messages end with it, like its queue.
+func TestEndedSessionLeavesNoHold(t *testing.T) {
+	f := holdFixture(t, 1)
 	f.plain("a", "a1")
 	f.do(&shoalpb.Command{Open: &shoalpb.Open{Client: "s", CleanStart: true, ExpiryS: 10, Window: 10}})
-	f.expectNoSnapshot()
+	f.expectNoHold()
 }
 
 // TestWaitingMessagesMoveWithTheirSession: a shard that is paused keeps them, and the other shard delivers them.
 func TestWaitingMessagesMoveWithTheirSession(t *testing.T) {
-	from, all := snapshotFixture(t, 1), []byte{1}
+	from, all := holdFixture(t, 1), []byte{1}
 	from.tick(50_000)
 	from.plain("a", "a1")
 	from.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 1, Slots: all, Paused: 1}})
@@ -182,15 +182,15 @@ func TestWaitingMessagesMoveWithTheirSession(t *testing.T) {
 	to.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 2, Slots: all}})
 	to.tick(1)
 	to.expect("a1")
-	to.expectNoSnapshot()
+	to.expectNoHold()
 	from.propose(&shoalpb.Proposal{Fence: &shoalpb.Fence{Number: 2, Slots: []byte{0}}})
 	from.tick(1)
-	from.expectNoSnapshot()
+	from.expectNoHold()
 }
 
-// TestSnapshotsLoseNothing: whatever sessions do during their replays, each gets the live messages of a topic once and in
+// TestHoldsLoseNothing: whatever sessions do during their retained sends, each gets the live messages of a topic once and in
 // order. A replica that restarts, and so has its subscribers in another order, keeps the same state.
-func TestSnapshotsLoseNothing(t *testing.T) {
+func TestHoldsLoseNothing(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f, other, rows := newFixture(t, New(testConfig())), newFixture(t, New(testConfig())), memRows{}
 		do := func(c *shoalpb.Command) *shoalpb.Answer {
@@ -220,7 +220,7 @@ func TestSnapshotsLoseNothing(t *testing.T) {
 				}})
 				owed[client][name] = append(owed[client][name], "")
 			case 2:
-				if r, has := f.m.ReplayOf(client); has {
+				if r, has := f.m.NextPageOf(client); has {
 					propose(&shoalpb.Proposal{Page: &shoalpb.Page{Client: client, Replay: r.ID, Group: r.Group, ReadIndex: r.Index}})
 				}
 			case 3:

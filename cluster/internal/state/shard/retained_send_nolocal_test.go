@@ -6,9 +6,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestReplayNoLocal: a client's own message reaches it through another subscription. It is not the retained message of
-// the one with No Local, for which a replay runs ([MQTT-3.3.1-12]).
-func TestReplayNoLocal(t *testing.T) {
+// TestRetainedSendNoLocal: a client's own message reaches it through another subscription. It is not the retained message of
+// the one with No Local, for which a retained send runs ([MQTT-3.3.1-12]).
+func TestRetainedSendNoLocal(t *testing.T) {
 	f := newFixture(t, New(testConfig()))
 	conn := f.open("s")
 	f.subscribe("s", conn, "a", 1)

@@ -11,11 +11,11 @@ import (
 	"github.com/shoalmq/shoal/cmd/shoal/test/servertest"
 )
 
-// TestReplayWaitsForShard: a shard has lost its majority for longer than any time-out, and clients subscribe with a
+// TestRetainedSendWaitsForShard: a shard has lost its majority for longer than any time-out, and clients subscribe with a
 // wildcard. The log says that they wait. When the shard is back they get every retained message, once.
 //
 //test:long
-func TestReplayWaitsForShard(t *testing.T) {
+func TestRetainedSendWaitsForShard(t *testing.T) {
 	scenario(t, usual(5, 3), func(s scene) {
 		const topics = 30
 		writer := s.connect(s.running, s.ready()[0], mqttPort, &packet.Connect{Version: packet.V5, ClientID: "writer", CleanStart: true}, time.Minute)

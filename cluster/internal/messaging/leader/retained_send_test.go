@@ -13,11 +13,11 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestManyReplaysBeginTogether: a durable session subscribes to many topics at once, every second of
+// TestManyRetainedSendsBeginTogether: a durable session subscribes to many topics at once, every second of
 // them with a retained message. It gets them in the order of its subscriptions, and the cluster is not
 // asked for each of them whether newer ones are on their way: a wait takes 10 ms, and SUBACK comes after
 // the last one.
-func TestManyReplaysBeginTogether(t *testing.T) {
+func TestManyRetainedSendsBeginTogether(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		x.showRoutes()
@@ -36,7 +36,7 @@ func TestManyReplaysBeginTogether(t *testing.T) {
 		x.send("a", &shoalpb.Command{Subscribe: &shoalpb.Subscribe{Client: "c", Conn: conn, Subscriptions: subs, Replay: replay}})
 		clustertest.Eventually(t, "all retained messages are queued", func() bool {
 			over := false
-			x.g.Read(func(m *Machine) { over = !m.Replaying("c") })
+			x.g.Read(func(m *Machine) { over = !m.IsSendingRetained("c") })
 			return over
 		})
 		if n := x.queued("c"); n != topics/2 {
@@ -48,9 +48,9 @@ func TestManyReplaysBeginTogether(t *testing.T) {
 	})
 }
 
-// TestReplayOfLongPublishers: the identifier of a message's publisher counts for the limit of a queue. A page of
+// TestRetainedSendOfLongPublishers: the identifier of a message's publisher counts for the limit of a queue. A page of
 // retained messages must have room with it, or the same page is committed and refused again and again.
-func TestReplayOfLongPublishers(t *testing.T) {
+func TestRetainedSendOfLongPublishers(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t)
 		x.showRoutes()
@@ -70,9 +70,9 @@ func TestReplayOfLongPublishers(t *testing.T) {
 	})
 }
 
-// TestReplaysBeginWithinTheQueue: a durable session subscribes to many topics with large retained messages, and its queue has
+// TestRetainedSendsBeginWithinTheQueue: a durable session subscribes to many topics with large retained messages, and its queue has
 // room for a few of them. The others are not written to the log only to be refused, again and again while the client reads.
-func TestReplaysBeginWithinTheQueue(t *testing.T) {
+func TestRetainedSendsBeginWithinTheQueue(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		pages := atomic.Int64{}
 		x := newRig(t, func(_ *rig, c *Config) {
