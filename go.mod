@@ -21,7 +21,7 @@ require (
 	github.com/ncruces/go-strftime v1.3.0
 	github.com/petermattis/goid v0.0.0-20261202000921-637b57f4e54c
 	github.com/pires/go-proxyproto v0.16.0
-	github.com/planetscale/vtprotobuf v0.6.1
+	github.com/planetscale/vtprotobuf v0.6.2
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
 	github.com/robfig/cron/v3 v3.0.1

@@ -250,42 +250,16 @@ func (m *ErasedEntries) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Bodies) > 0 {
-		var pksize2 int
-		for _, num := range m.Bodies {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Bodies {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Bodies)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x1a
 	}
 	if len(m.Seqs) > 0 {
-		var pksize4 int
-		for _, num := range m.Seqs {
-			pksize4 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize4
-		j3 := i
-		for _, num := range m.Seqs {
-			for num >= 1<<7 {
-				dAtA[j3] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j3++
-			}
-			dAtA[j3] = uint8(num)
-			j3++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize4))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Seqs)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x12
 	}
@@ -393,22 +367,9 @@ func (m *EraseRequest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Indexes) > 0 {
-		var pksize2 int
-		for _, num := range m.Indexes {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Indexes {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Indexes)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x32
 	}
@@ -778,22 +739,9 @@ func (m *EraseProgress) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Indexes) > 0 {
-		var pksize2 int
-		for _, num := range m.Indexes {
-			pksize2 += protohelpers.SizeOfVarint(uint64(num))
-		}
-		i -= pksize2
-		j1 := i
-		for _, num := range m.Indexes {
-			for num >= 1<<7 {
-				dAtA[j1] = uint8(uint64(num)&0x7f | 0x80)
-				num >>= 7
-				j1++
-			}
-			dAtA[j1] = uint8(num)
-			j1++
-		}
-		i = protohelpers.EncodeVarint(dAtA, i, uint64(pksize2))
+		end := i
+		i = protohelpers.EncodePackedVarints(dAtA, i, m.Indexes)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(end-i))
 		i--
 		dAtA[i] = 0x3a
 	}

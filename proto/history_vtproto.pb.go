@@ -1115,10 +1115,7 @@ func (m *ConnectorOverlap) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		copy(dAtA[i:], m.unknownFields)
 	}
 	if len(m.Copies) > 0 {
-		for iNdEx := len(m.Copies) - 1; iNdEx >= 0; iNdEx-- {
-			i -= 8
-			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Copies[iNdEx]))
-		}
+		i = protohelpers.EncodePackedFixed64(dAtA, i, m.Copies)
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Copies)*8))
 		i--
 		dAtA[i] = 0x1a

@@ -1705,10 +1705,7 @@ func (m *ReplayRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x60
 	}
 	if len(m.Plain) > 0 {
-		for iNdEx := len(m.Plain) - 1; iNdEx >= 0; iNdEx-- {
-			i -= 8
-			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Plain[iNdEx]))
-		}
+		i = protohelpers.EncodePackedFixed64(dAtA, i, m.Plain)
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Plain)*8))
 		i--
 		dAtA[i] = 0x5a

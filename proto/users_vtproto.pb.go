@@ -778,15 +778,15 @@ func (m *TenantLimits) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i--
 		dAtA[i] = 0x20
 	}
-	if m.PublishBytesRate != 0 {
+	if f := math.Float64bits(float64(m.PublishBytesRate)); f != 0 {
 		i -= 8
-		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.PublishBytesRate))))
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(f))
 		i--
 		dAtA[i] = 0x19
 	}
-	if m.PublishRate != 0 {
+	if f := math.Float64bits(float64(m.PublishRate)); f != 0 {
 		i -= 8
-		binary.LittleEndian.PutUint64(dAtA[i:], uint64(math.Float64bits(float64(m.PublishRate))))
+		binary.LittleEndian.PutUint64(dAtA[i:], uint64(f))
 		i--
 		dAtA[i] = 0x11
 	}
@@ -1045,10 +1045,7 @@ func (m *UsersRow) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		dAtA[i] = 0x28
 	}
 	if len(m.Recent) > 0 {
-		for iNdEx := len(m.Recent) - 1; iNdEx >= 0; iNdEx-- {
-			i -= 8
-			binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Recent[iNdEx]))
-		}
+		i = protohelpers.EncodePackedFixed64(dAtA, i, m.Recent)
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.Recent)*8))
 		i--
 		dAtA[i] = 0x22
@@ -1515,10 +1512,10 @@ func (m *TenantLimits) SizeVT() (n int) {
 	if m.MaxConnections != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.MaxConnections))
 	}
-	if m.PublishRate != 0 {
+	if math.Float64bits(float64(m.PublishRate)) != 0 {
 		n += 9
 	}
-	if m.PublishBytesRate != 0 {
+	if math.Float64bits(float64(m.PublishBytesRate)) != 0 {
 		n += 9
 	}
 	if m.MaxSessions != 0 {
