@@ -46,7 +46,7 @@ func setLimit[S, G uint64 | float64](field string, stored *S, given *G) error {
 	if *given < 0 || *given > types.MaxTenantLimit {
 		return fmt.Errorf("%s: %w", field, types.ErrTenantLimit)
 	}
-	*stored = S(*given)
+	*stored = max(S(*given), 0) // not -0: releases encode it differently, so their replicas would differ
 	return nil
 }
 
