@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/shoalmq/shoal/broker"
 	"github.com/shoalmq/shoal/broker/packet"
 	"github.com/shoalmq/shoal/broker/session"
 	"github.com/shoalmq/shoal/broker/test/brokertest"
@@ -177,6 +178,46 @@ func TestRetainedFollowSuback(t *testing.T) {
 			t.Errorf("got %v", got)
 		}
 	}, mqtttest.ReceiveMaximum(10))
+}
+
+// TestRetainedFirstSparesOlderSubscription: a message does not wait for a new filter that matches it, if that filter does
+// not bring it. The scripts of package retainedtest have the rule; this test checks that package delivery gets the facts.
+func TestRetainedFirstSparesOlderSubscription(t *testing.T) {
+	type subs = []packet.Subscription
+	for name, c := range map[string]struct {
+		subscribes  []subs
+		unsubscribe string
+	}{
+		"no local":              {subscribes: []subs{{{Filter: "b/+"}, {Filter: "a/+", NoLocal: true}}}},
+		"no local later":        {subscribes: []subs{{{Filter: "b/+"}, {Filter: "a/+"}}, {{Filter: "a/+", NoLocal: true, RetainHandling: 2}}}},
+		"unsubscribed":          {subscribes: []subs{{{Filter: "b/+"}, {Filter: "a/+"}}}, unsubscribe: "a/+"},
+		"refused":               {subscribes: []subs{{{Filter: "b/+"}, {Filter: "c/+"}, {Filter: "a/+"}}}},
+		"replaced at the limit": {subscribes: []subs{{{Filter: "b/+"}, {Filter: "c/+"}}, {{Filter: "a/+"}, {Filter: "b/+", RetainHandling: 1}}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := startPiped(t, func(c *broker.Config) { c.Client.MaxSubscriptions = 3 })
+				n.cluster.SetRetained(retained("b/1", "kept", 0))
+				sub := n.connect(packet.V5, "s")
+				sub.Subscribe("a/x", 0)
+				n.cluster.Hold(brokertest.Retained)
+				for _, list := range c.subscribes {
+					sub.SubscribeAll(list...)
+				}
+				if c.unsubscribe != "" {
+					sub.Unsubscribe(c.unsubscribe)
+				}
+				sub.Publish("b/x", "held", 0)
+				sub.Publish("a/x", "live", 0)
+				synctest.Wait()
+				n.cluster.ReleaseAll(brokertest.Retained)
+				synctest.Wait()
+				if got, want := payloads(sub.Ping()), []string{"live", "kept", "held"}; !slices.Equal(got, want) {
+					t.Errorf("got %q, want %q", got, want)
+				}
+			})
+		})
+	}
 }
 
 // TestReplayLarge: a replay of 100,000 topics is complete, and within the

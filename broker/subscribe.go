@@ -180,6 +180,7 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 		}
 		s.noteReplaced(i, c.addSubscription(s, &p, limit, &s.codes[at], &r))
 	}
+	c.cancelRefused(s)
 	c.requestRoutes(s, &r)
 	c.matchAtOnce(s.replays)
 	c.routesAdded(s, nil)
@@ -187,11 +188,12 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 
 // beginSnapshot makes the live messages of the new subscriptions wait, if the SUBSCRIBE may bring retained ones.
 func (c *conn) beginSnapshot(s *subscribeRequest) {
-	filters, replays := make([]string, 0, len(s.granted)), false
+	filters, replays := make([]delivery.NewFilter, 0, len(s.granted)), false
 	for _, at := range s.granted {
 		if sub := &s.requested[at]; s.cursors[at] == nil && !subscriptions.IsShared(sub.Filter) {
 			if _, exists := c.broker.subs.Lookup(c, sub.Filter); !exists {
-				filters, replays = append(filters, sub.Filter), replays || sub.RetainHandling != 2
+				filters = append(filters, delivery.NewFilter{Filter: sub.Filter, NoLocal: sub.NoLocal})
+				replays = replays || sub.RetainHandling != 2
 			}
 		}
 	}
@@ -199,6 +201,22 @@ func (c *conn) beginSnapshot(s *subscribeRequest) {
 		c.io.Lock()
 		s.snapshot = c.turn().BeginSnapshot(filters)
 		c.unlock()
+	}
+}
+
+// cancelRefused takes the filters that a limit has refused out of the snapshot. A filter that the packet has twice may
+// be both refused and granted, so the index decides.
+func (c *conn) cancelRefused(s *subscribeRequest) {
+	for _, at := range s.granted {
+		if s.snapshot == nil || !s.codes[at].Failed() {
+			continue
+		}
+		filter := s.requested[at].Filter
+		if _, exists := c.broker.subs.Lookup(c, filter); !exists {
+			c.io.Lock()
+			c.turn().CancelReplay(filter)
+			c.unlock()
+		}
 	}
 }
 
@@ -259,15 +277,20 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, lim
 		former, grown, ok = c.broker.subs.Add(c, p, limit)
 	}
 	c.addMemory(memory.Subscriptions, grown)
+	replaces := former != subscriptions.NoRoute
+	if ok && replaces {
+		c.io.Lock()
+		c.turn().SetNoLocal(p.Filter, p.NoLocal)
+		c.unlock()
+	}
 	if replays { // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]
 		sub, exists := c.broker.subs.Lookup(c, p.Filter)
-		replaces := former != subscriptions.NoRoute
 		c.io.Lock()
 		if ok && exists && (p.RetainHandling == 0 || !replaces) {
 			c.turn().ConfirmReplay(replay, s.snapshot, sub.Born, replaces)
 			s.replays = append(s.replays, replay)
 		} else {
-			c.turn().WithdrawReplay(replay, replaces)
+			c.turn().WithdrawReplay(replay)
 		}
 		c.unlock()
 	}
@@ -277,10 +300,10 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, lim
 		return false
 	}
 	r.routes = append(r.routes, topic.Route{Filter: p.Filter, QoS: uint8(p.Qos)})
-	if former != subscriptions.NoRoute {
+	if replaces {
 		r.replaced = append(r.replaced, topic.Route{Filter: p.Filter, QoS: uint8(former)})
 	}
-	return former != subscriptions.NoRoute
+	return replaces
 }
 
 // routesAdded handles the answer to one request for routes. After the last one SUBACK is sent.

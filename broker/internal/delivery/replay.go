@@ -141,20 +141,28 @@ func (t *Turn) ConfirmReplay(r *Replay, in *Snapshot, subscribedAt uint64, repla
 	rs.filterBytes += int(r.bytes)
 }
 
-// WithdrawReplay says that the subscription gets no replay. If it replaces another, the replay of that one continues with
-// the new options, so replacing a subscription loses no messages ([MQTT-3.8.4-4]).
-func (t *Turn) WithdrawReplay(r *Replay, replaces bool) {
+// WithdrawReplay says that the subscription gets no replay. If it replaces another, the replay of that one continues, so
+// replacing a subscription loses no messages ([MQTT-3.8.4-4]).
+func (t *Turn) WithdrawReplay(r *Replay) {
 	rs := t.endAnnouncement(r)
 	if rs == nil {
 		return
 	}
 	rs.forgetPlain(r)
-	if replaces {
-		if earlier := rs.unfinished.find(r.filter); earlier != nil {
-			earlier.noLocal = r.noLocal
-		}
-	}
 	t.continueReplays()
+}
+
+// SetNoLocal must follow each subscription that replaces another, whatever its Retain Handling. Its replay
+// and its snapshot need the option to tell which subscriptions bring the client's own messages.
+func (t *Turn) SetNoLocal(filter string, noLocal bool) {
+	rs := t.activeReplays()
+	if rs == nil {
+		return
+	}
+	if r := rs.unfinished.find(filter); r != nil {
+		r.noLocal = noLocal
+	}
+	rs.snapshots.setNoLocal(filter, noLocal)
 }
 
 // PutInForce lets a subscription match before its replay begins. Its route must have no gap: see LeaveToReplays.
@@ -233,10 +241,11 @@ func (rs *replayState) takeUnprobed() (list []*Replay) {
 	return list
 }
 
-// CancelReplay ends the replay of a filter, if there is one.
+// CancelReplay is called when a subscription is removed or refused. Its replay ends, and its filter holds no further messages.
 func (t *Turn) CancelReplay(filter string) {
 	if rs := t.s.replays; rs != nil {
 		rs.endByFilter(filter)
+		rs.snapshots.removeFilter(filter)
 		t.continueReplays()
 	}
 }

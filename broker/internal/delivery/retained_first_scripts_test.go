@@ -52,11 +52,11 @@ type cleanSession struct {
 func (s *cleanSession) turn() *Turn { return s.sender.Begin(&s.env) }
 
 func (s *cleanSession) Subscribe(subs []*shoalpb.Subscription) {
-	var added []string
+	var added []NewFilter
 	bringsRetained := false
 	for _, p := range subs {
 		if !s.subscriptions[p.Filter].Exists && !strings.HasPrefix(p.Filter, "$share/") {
-			added, bringsRetained = append(added, p.Filter), bringsRetained || p.RetainHandling != 2
+			added, bringsRetained = append(added, NewFilter{p.Filter, p.NoLocal}), bringsRetained || p.RetainHandling != 2
 		}
 	}
 	if !bringsRetained {
@@ -73,12 +73,15 @@ func (s *cleanSession) Subscribe(subs []*shoalpb.Subscription) {
 			sub.Born = s.stamp
 		}
 		s.subscriptions[p.Filter] = sub
+		if former.Exists {
+			t.SetNoLocal(p.Filter, p.NoLocal)
+		}
 		if p.RetainHandling == 2 || strings.HasPrefix(p.Filter, "$share/") {
 			continue
 		}
 		r := t.AnnounceReplay(p.Filter, p.NoLocal, former.Exists, sub.Born, len(p.Filter))
 		if former.Exists && p.RetainHandling == 1 {
-			t.WithdrawReplay(r, true)
+			t.WithdrawReplay(r)
 			continue
 		}
 		t.ConfirmReplay(r, wait, sub.Born, former.Exists)

@@ -46,7 +46,7 @@ var verbs = map[string]func(*player, args){
 	"history-room": (*player).historyRoom,
 	"history":      (*player).history,
 
-	"snapshot":    func(p *player, a args) { p.snapshot = p.turn().BeginSnapshot(a) },
+	"snapshot":    (*player).beginSnapshot,
 	"subscribe":   (*player).subscribe,
 	"suback":      (*player).suback,
 	"unsubscribe": (*player).unsubscribe,
@@ -280,13 +280,24 @@ func (p *player) history(a args) {
 	p.sayIf(!p.turn().OfferHistory(&shoalpb.Subscription{Qos: uint32(a.number("qos", 0))}, page), "read again")
 }
 
+func (p *player) beginSnapshot(a args) {
+	var filters []NewFilter
+	for _, filter := range a {
+		filters = append(filters, NewFilter{Filter: filter})
+	}
+	p.snapshot = p.turn().BeginSnapshot(filters)
+}
+
 func (p *player) subscribe(a args) {
 	p.stamp++
 	sub, replaces := p.subscriptions[a[0]]
 	sub.QoS, sub.NoLocal, sub.Exists = uint8(a.number("qos", 0)), a.flag("no-local"), true
 	r := p.turn().AnnounceReplay(a[0], sub.NoLocal, replaces, p.stamp, 100)
+	if replaces {
+		p.turn().SetNoLocal(a[0], sub.NoLocal)
+	}
 	if a.flag("no-replay") {
-		p.turn().WithdrawReplay(r, replaces)
+		p.turn().WithdrawReplay(r)
 	} else {
 		sub.Born = p.stamp
 		p.turn().ConfirmReplay(r, p.snapshot, sub.Born, replaces)

@@ -16,11 +16,12 @@ import (
 
 // Snapshot is one SUBSCRIBE of a transient session, until its replays have passed all topics.
 type Snapshot struct {
-	filters []string // of its new subscriptions
+	filters []NewFilter
 	// open counts its replays that have topics ahead, plus one until SUBACK.
 	open    int
 	number  uint64             // ascends with the SUBSCRIBEs
 	waiting []session.Delivery // in order; Age is when the wait began
+	dueAt   time.Duration      // when one of waiting will have spent half of its lifetime
 }
 
 // snapshots are those of a session. The zero value has none.
@@ -29,15 +30,15 @@ type snapshots struct {
 	lastNumber uint64
 	// hasFinished: one of list has nothing open.
 	hasFinished bool
-	// byFilter is nil until a live message comes, because most snapshots end before that.
-	byFilter *topic.Trie[newFilter]
+	// byFilter has the new subscriptions that still exist. It is nil until it is needed, because most snapshots end before that.
+	byFilter *topic.Trie[indexedFilter]
 	// byTopic says where messages of a topic wait. All later ones must wait there too.
 	byTopic map[string]waitingTopic
 	// bytes is the size of all that waits, and acked counts those of QoS 1 and 2.
 	bytes, acked int
 	// progressAt is when a replay has last moved, or the wait has begun. checkAt is when checkSnapshots is due, 0 for never.
 	progressAt, checkAt time.Duration
-	// dueAt is when a message that waits will have spent half of its lifetime.
+	// dueAt is the earliest dueAt in list.
 	dueAt time.Duration
 }
 
@@ -50,20 +51,27 @@ type waitingTopic struct {
 	hasRetained bool
 }
 
-type newFilter struct {
-	filter string
-	in     *Snapshot
+// NewFilter is a subscription that a SUBSCRIBE is about to add to the session.
+type NewFilter struct {
+	Filter  string
+	NoLocal bool
+}
+
+type indexedFilter struct {
+	filter  string
+	in      *Snapshot
+	noLocal bool
 }
 
 // BeginSnapshot is called before the subscriptions of a SUBSCRIBE are made, with the filters that the session lacks. Give the
 // result to ConfirmReplay and StartReplays. It may be nil.
-func (t *Turn) BeginSnapshot(filters []string) *Snapshot {
+func (t *Turn) BeginSnapshot(filters []NewFilter) *Snapshot {
 	if len(filters) == 0 || !t.env.Serving {
 		return nil
 	}
 	all := &t.ensureReplays().snapshots
 	all.lastNumber++
-	s := &Snapshot{filters: filters, open: 1, number: all.lastNumber}
+	s := &Snapshot{filters: filters, open: 1, number: all.lastNumber, dueAt: math.MaxInt64}
 	if all.list = append(all.list, s); all.byFilter != nil {
 		all.index(s)
 	}
@@ -71,8 +79,36 @@ func (t *Turn) BeginSnapshot(filters []string) *Snapshot {
 }
 
 func (all *snapshots) index(s *Snapshot) {
-	for _, filter := range s.filters {
-		all.byFilter.Set(filter, newFilter{filter, s})
+	for _, f := range s.filters {
+		all.byFilter.Set(f.Filter, indexedFilter{filter: f.Filter, in: s, noLocal: f.NoLocal})
+	}
+}
+
+// ensureByFilter returns byFilter, and builds it at the first call.
+func (all *snapshots) ensureByFilter() *topic.Trie[indexedFilter] {
+	if all.byFilter == nil {
+		all.byFilter = &topic.Trie[indexedFilter]{Unordered: true}
+		for _, s := range all.list {
+			all.index(s)
+		}
+	}
+	return all.byFilter
+}
+
+// setNoLocal changes the option of a new subscription. It ignores other filters.
+func (all *snapshots) setNoLocal(filter string, noLocal bool) {
+	if len(all.list) == 0 {
+		return
+	}
+	if x := all.ensureByFilter().Find(filter); x != nil {
+		x.noLocal = noLocal
+	}
+}
+
+// removeFilter stops a filter from holding further messages. Those that wait already stay.
+func (all *snapshots) removeFilter(filter string) {
+	if len(all.list) > 0 {
+		all.ensureByFilter().Delete(filter)
 	}
 }
 
@@ -92,7 +128,7 @@ func (rs *replayState) leaveSnapshot(r *Replay) {
 
 // awaitedBy returns the snapshot that a live message has to wait for, or nil. If the copy is for the subscriptions of several,
 // that is the oldest. isValue says that it replaces a retained message. rs and m may be nil.
-func (rs *replayState) awaitedBy(m *Live, isValue bool) (oldest *Snapshot) {
+func (rs *replayState) awaitedBy(m *Live, client string, isValue bool) (oldest *Snapshot) {
 	if rs == nil || m == nil || len(rs.snapshots.list) == 0 {
 		return nil
 	}
@@ -100,15 +136,9 @@ func (rs *replayState) awaitedBy(m *Live, isValue bool) (oldest *Snapshot) {
 	if s := all.byTopic[m.Message.Topic].in; s != nil || isValue {
 		return s
 	}
-	if all.byFilter == nil {
-		all.byFilter = &topic.Trie[newFilter]{Unordered: true}
-		for _, s := range all.list {
-			all.index(s)
-		}
-	}
 	others := 1 + m.Overlaps
-	all.byFilter.Match(m.Message.Topic, func(x newFilter) bool {
-		if m.Copies == nil || m.Copies.IsFor(m.Index, x.filter) {
+	all.ensureByFilter().Match(m.Message.Topic, func(x indexedFilter) bool {
+		if (!x.noLocal || m.Message.Publisher != client) && (m.Copies == nil || m.Copies.IsFor(m.Index, x.filter)) {
 			if others--; oldest == nil || x.in.number < oldest.number {
 				oldest = x.in
 			}
@@ -124,7 +154,7 @@ func (rs *replayState) awaitedBy(m *Live, isValue bool) (oldest *Snapshot) {
 // awaitSnapshot lets a live message wait if it has to, and reports whether it does. d has the message of f. value and
 // staysLive are the results of isReplacedBy.
 func (t *Turn) awaitSnapshot(f *message.Fanout, d session.Delivery, live *Live, value, staysLive bool) bool {
-	s := t.s.replays.awaitedBy(live, value)
+	s := t.s.replays.awaitedBy(live, t.env.Client.ID, value)
 	if s == nil || !t.hasRoomToWait(&d) {
 		return false
 	}
@@ -160,7 +190,8 @@ func (t *Turn) keepWaiting(s *Snapshot, d session.Delivery) {
 		all.progressAt, all.dueAt = t.env.Now, math.MaxInt64
 	}
 	if d.Message.ExpiryMs != nil { // the other half is for the time in which the client catches up
-		all.dueAt = min(all.dueAt, t.env.Now+remainingExpiry(&d)/2)
+		s.dueAt = min(s.dueAt, t.env.Now+remainingExpiry(&d)/2)
+		all.dueAt = min(all.dueAt, s.dueAt)
 	}
 	if all.checkAt == 0 || all.endAt() < all.checkAt {
 		all.checkAt = t.wakeAfter(all.endAt() - t.env.Now)
@@ -197,14 +228,15 @@ func (t *Turn) endSnapshots(rs *replayState, evenOpen bool) {
 	if !evenOpen && !all.hasFinished {
 		return
 	}
-	all.hasFinished = false
+	all.hasFinished, all.dueAt = false, math.MaxInt64
 	all.list = slices.DeleteFunc(all.list, func(s *Snapshot) bool {
 		if s.open > 0 && !evenOpen {
+			all.dueAt = min(all.dueAt, s.dueAt)
 			return false
 		}
 		for i := 0; all.byFilter != nil && i < len(s.filters); i++ {
-			if latest, _ := all.byFilter.Lookup(s.filters[i]); latest.in == s {
-				all.byFilter.Delete(s.filters[i])
+			if latest, _ := all.byFilter.Lookup(s.filters[i].Filter); latest.in == s {
+				all.byFilter.Delete(s.filters[i].Filter)
 			}
 		}
 		t.offerWaiting(rs, s)
