@@ -53,7 +53,7 @@ type Broker struct {
 	throttles   logThrottles
 	lossLogGate logGate
 	gateRetries gateRetries
-	holds       queueHolds
+	queueHolds  queueHolds
 	delays      delayTable
 	stalled     stalledReaders
 	refusals    recentRefusals

@@ -126,8 +126,8 @@ type coldState struct {
 
 // shardReaders are the goroutines that ask shards on behalf of a connection's Sender.
 type shardReaders struct {
-	stopHold  context.CancelFunc // ends watchHold; nil unless the queue waits
-	histories []*historyReader
+	stopQueueHold context.CancelFunc // ends watchQueueHold; nil unless the queue waits
+	histories     []*historyReader
 }
 
 // ensureReaders returns c.cold.readers, and creates it if need be. Locked.

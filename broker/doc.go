@@ -16,7 +16,7 @@
 //	reading     receive.go, order.go, pending.go, ratelimit.go, topic_service.go
 //	publishing  publish.go, publish_ack.go
 //	subscribing subscribe.go, replay.go (retained messages), share*.go (Shared Subscriptions), history.go
-//	delivering  deliver.go, turn.go, hold*.go
+//	delivering  deliver.go, turn.go, queue_hold*.go
 //	overload    backlog.go, burst.go, slowdown.go, waiting.go, waits.go, memory.go
 //	closing     close.go, deadlines.go, revoke.go, gate.go, move.go
 //	observing   metrics.go, events.go, explain.go

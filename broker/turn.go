@@ -197,8 +197,8 @@ func (c *conn) schedule(r *delivery.Ready) {
 		c.isBlocking = true
 		c.broker.slowdowns.sampleSoon()
 	}
-	if r.HoldChanged {
-		c.followHold()
+	if r.QueueHoldChanged {
+		c.followQueueHold()
 	}
 	if r.AwaitsAnswer {
 		c.askForQueue()

@@ -56,9 +56,9 @@ type queue struct {
 	reports []uint64
 	// refused has the QoS 2 deliveries that the shard counts as lost once their exchange is complete.
 	refused map[uint64]Reason
-	// readable and hold decide what becomes of denied messages: see hold.go. hold is nil unless the queue waits.
+	// readable and hold decide what becomes of denied messages: see queue_hold.go. hold is nil unless the queue waits.
 	readable readable
-	hold     *Hold
+	hold     *QueueHold
 }
 
 func (t *Turn) ensureQueue() *queue {

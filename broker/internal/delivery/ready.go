@@ -24,8 +24,8 @@ type Ready struct {
 	MissedValue bool
 	// Backlog: much waits for the client. Call SampleBacklog regularly, until it says that the backlog is gone.
 	Backlog bool
-	// HoldChanged: Sender.Hold has another result.
-	HoldChanged bool
+	// QueueHoldChanged: Sender.QueueHold has another result.
+	QueueHoldChanged bool
 	// AwaitsAnswer: the queue waits for an answer that the Permissions need. Call Resume when it may have come.
 	AwaitsAnswer bool
 	// HistoryRoom: the client has room for another page of a history.
@@ -132,7 +132,7 @@ type Prefetched struct {
 // Free ends the use of r and of its Turn.
 func (r *Ready) Free() {
 	r.Counts, r.Sent, r.Window, r.ShareWindow, r.Prefetched, r.Read = Counts{}, 0, 0, 0, nil, nil
-	r.Gated, r.MissedValue, r.Backlog, r.HoldChanged, r.HistoryRoom, r.Overflows = false, false, false, false, false, false
+	r.Gated, r.MissedValue, r.Backlog, r.QueueHoldChanged, r.HistoryRoom, r.Overflows = false, false, false, false, false, false
 	r.Blocks, r.TooManyValues, r.LoanChanged, r.Loan, r.Awaits, r.AwaitsAnswer = false, false, false, 0, 0, false
 	empty(&r.Notes)
 	empty(&r.Wake)

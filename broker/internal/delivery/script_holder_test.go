@@ -25,7 +25,7 @@ type player struct {
 
 	wakes         []time.Duration
 	lag           flowcontrol.Lag
-	hold          *Hold
+	queueHold     *QueueHold
 	scan          Scan
 	read          *Read
 	stamp         uint64
@@ -149,10 +149,10 @@ func (p *player) sayTasks(r *Ready) {
 	p.sayIf(r.Overflows, "overflows")
 	p.sayIf(r.TooManyValues, "too many values")
 	p.env.Burst.Tracked = p.env.Burst.Tracked || r.Backlog
-	if r.HoldChanged {
-		p.sayIf(p.hold != nil, "hold ends")
-		p.hold, p.scan = p.sender.Hold(), Scan{}
-		p.sayIf(p.hold != nil, "hold begins")
+	if r.QueueHoldChanged {
+		p.sayIf(p.queueHold != nil, "queue hold ends")
+		p.queueHold, p.scan = p.sender.QueueHold(), Scan{}
+		p.sayIf(p.queueHold != nil, "queue hold begins")
 	}
 	p.sayIf(r.HistoryRoom, "history room")
 	for _, first := range r.Prefetched {

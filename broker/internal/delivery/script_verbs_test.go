@@ -259,11 +259,11 @@ func (p *player) inspected(a args) {
 		}
 		more = p.scan.Advance(facts, p.env.Permissions, p.env.Now)
 	}
-	p.turn().Inspected(p.hold, &p.scan)
+	p.turn().Inspected(p.queueHold, &p.scan)
 }
 
 func (p *player) retry(args) {
-	topic, waits := p.turn().RetryHold(p.hold, true)
+	topic, waits := p.turn().RetryQueueHold(p.queueHold, true)
 	p.sayIf(waits, "waits at %s", topic)
 }
 

@@ -166,7 +166,7 @@ func (t *Turn) Close(reason Reason) (sentHi uint64) {
 		if q.postponed() != nil {
 			t.dropPostponed(Closed, func(*session.Delivery) bool { return true })
 		}
-		t.endHold()
+		t.endQueueHold()
 		q.payloads.ReleaseAll()
 	}
 	if rs := t.s.replays; rs != nil {

@@ -32,7 +32,7 @@ func TestFreeEmptiesReady(t *testing.T) {
 	s.Begin(&Env{})
 	r := s.End()
 	*r = Ready{
-		Counts: Counts{Matched: 1}, Notes: []Note{{}}, Wake: []time.Duration{1}, Gated: true, MissedValue: true, Backlog: true, HoldChanged: true, AwaitsAnswer: true, HistoryRoom: true,
+		Counts: Counts{Matched: 1}, Notes: []Note{{}}, Wake: []time.Duration{1}, Gated: true, MissedValue: true, Backlog: true, QueueHoldChanged: true, AwaitsAnswer: true, HistoryRoom: true,
 		Prefetched: []Prefetched{{}}, Finished: []Finished{{}}, Sent: 1, Awaits: 1, Window: 1, ShareWindow: 1, Blocks: true, LoanChanged: true, Loan: 1, TooManyValues: true, Overflows: true, Read: &Read{}, Release: []uint64{1}, turn: r.turn,
 	}
 	isEmpty := func(v reflect.Value) bool { return v.IsZero() || v.Kind() == reflect.Slice && v.Len() == 0 }

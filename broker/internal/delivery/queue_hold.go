@@ -37,17 +37,17 @@ func (r *readable) holds(p Permissions) bool {
 	return name != "" && p.Receive(name) && (from == "" || p.Receive(history.Topic(from))) || mayReadSome(p, r.subscription)
 }
 
-// Hold is one wait of a queue. While it lasts, the holder scans the queue in its shard, and calls Inspected and
-// RetryHold regularly.
-type Hold struct {
+// QueueHold is one wait of a queue. While it lasts, the holder scans the queue in its shard, and calls Inspected and
+// RetryQueueHold regularly.
+type QueueHold struct {
 	// The shard's last answer: a subscription that the rules allow at least in part, and session.QueueFacts.CanPassOn.
 	// Both may be nil.
 	allowed   *shoalpb.Subscription
 	canPassOn func(share string) bool
 }
 
-// Hold returns nil unless the queue waits for the access rules.
-func (s *Sender) Hold() *Hold {
+// QueueHold returns nil unless the queue waits for the access rules.
+func (s *Sender) QueueHold() *QueueHold {
 	if s.queue == nil {
 		return nil
 	}
@@ -79,10 +79,10 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 			q.readable.setMessage(d.Message)
 		}
 	case !t.env.Client.Durable, d.Denied, d.Message.History != nil && !d.Message.History.Allowed && t.env.mayReadHistoryOf(d.Message):
-		t.endHold()
+		t.endQueueHold()
 		return false, false
 	case q.readable.holds(permissions):
-		t.endHold()
+		t.endQueueHold()
 		return t.env.mayReceive(d.Message), false // the rules may have changed just now
 	default:
 		q.readable = readable{}
@@ -91,7 +91,7 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 		isReplayed := d.Retain && q.hold != nil && mayReadSome(permissions, q.hold.allowed)
 		return false, (unexpired || !t.mayExpire(d)) && !isReplayed
 	}
-	t.endHold()
+	t.endQueueHold()
 	return true, false
 }
 
@@ -111,7 +111,7 @@ func mayReadSome(permissions Permissions, s *shoalpb.Subscription) bool {
 func (t *Turn) holdQueue() {
 	q := t.s.queue
 	if q.hold == nil {
-		q.hold, t.ready.HoldChanged = new(Hold), true
+		q.hold, t.ready.QueueHoldChanged = new(QueueHold), true
 	}
 	if q.hold.canPassOn == nil {
 		return
@@ -126,10 +126,10 @@ func (t *Turn) holdQueue() {
 	}
 }
 
-// endHold does nothing unless the queue waits.
-func (t *Turn) endHold() {
+// endQueueHold does nothing unless the queue waits.
+func (t *Turn) endQueueHold() {
 	if q := t.s.queue; q.hold != nil {
-		q.hold, t.ready.HoldChanged = nil, true
+		q.hold, t.ready.QueueHoldChanged = nil, true
 	}
 }
 
@@ -142,7 +142,7 @@ type Scan struct {
 	unfinished bool
 	// The results of the last page.
 	found  readable
-	answer Hold
+	answer QueueHold
 }
 
 // Next returns the argument for the next inspection of the queue: the entry behind which to read topics, or nil.
@@ -155,7 +155,7 @@ func (s *Scan) Next(now time.Duration) (topicsAfter *uint64) {
 
 // Advance takes the shard's answer. more says that the next page is needed.
 func (s *Scan) Advance(facts session.QueueFacts, permissions Permissions, now time.Duration) (more bool) {
-	s.found, s.answer, s.unfinished = readable{}, Hold{canPassOn: facts.CanPassOn}, false
+	s.found, s.answer, s.unfinished = readable{}, QueueHold{canPassOn: facts.CanPassOn}, false
 	if i := slices.IndexFunc(facts.Subscriptions, func(sub *shoalpb.Subscription) bool { return mayReadSome(permissions, sub) }); i >= 0 {
 		s.answer.allowed = facts.Subscriptions[i]
 	}
@@ -178,16 +178,16 @@ func (s *Scan) Advance(facts session.QueueFacts, permissions Permissions, now ti
 }
 
 // Inspected takes what a scan has found for h, unless h has ended.
-func (t *Turn) Inspected(h *Hold, scan *Scan) {
-	if t.s.Hold() == h {
+func (t *Turn) Inspected(h *QueueHold, scan *Scan) {
+	if t.s.QueueHold() == h {
 		t.s.queue.readable, *h = scan.found, scan.answer
 	}
 }
 
-// RetryHold sends what the rules allow now. If h goes on, it returns the topic of the first message that waits. With
+// RetryQueueHold sends what the rules allow now. If h goes on, it returns the topic of the first message that waits. With
 // search, it first looks for evidence among the messages that this node has.
-func (t *Turn) RetryHold(h *Hold, search bool) (topic string, waits bool) {
-	if t.s.Hold() != h {
+func (t *Turn) RetryQueueHold(h *QueueHold, search bool) (topic string, waits bool) {
+	if t.s.QueueHold() != h {
 		return "", false
 	}
 	q := t.s.queue
@@ -200,7 +200,7 @@ func (t *Turn) RetryHold(h *Hold, search bool) (topic string, waits bool) {
 		}
 	}
 	if q.session.Queued() == 0 {
-		t.endHold()
+		t.endQueueHold()
 	}
 	t.Resume()
 	for d, sent := range q.session.Unfinished {
