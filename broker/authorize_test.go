@@ -402,7 +402,7 @@ func TestReceiveDeniedTakesNoRoom(t *testing.T) {
 	c.ExpectPublish("a", "2")
 }
 
-// TestReceiveDeniedRetained: a replay leaves out what may not be received.
+// TestReceiveDeniedRetained: a retained send leaves out what may not be received.
 func TestReceiveDeniedRetained(t *testing.T) {
 	for _, durable := range []bool{false, true} {
 		t.Run(fmt.Sprintf("durable=%t", durable), func(t *testing.T) {

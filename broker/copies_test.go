@@ -47,9 +47,9 @@ func TestSingleCopy(t *testing.T) {
 	}
 }
 
-// TestCopyIsValueOfItsOwnReplay: a live message stands in for the retained one in the copy of each subscription that
+// TestCopyIsValueOfItsOwnRetainedSend: a live message stands in for the retained one in the copy of each subscription that
 // waits for it, and in no other.
-func TestCopyIsValueOfItsOwnReplay(t *testing.T) {
+func TestCopyIsValueOfItsOwnRetainedSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for qos := packet.QoS0; qos <= packet.QoS1; qos++ {
 			n := startPiped(t)

@@ -69,7 +69,7 @@ func (c *conn) deliverQoS0(f *message.Fanout, retain bool, ids []uint32, live *d
 	defer c.unlock()
 	if !c.trySendQoS0(f, retain, ids) {
 		t := c.turn()
-		if t.LeaveToReplays(live) {
+		if t.LeaveToRetainedSends(live) {
 			return 0
 		}
 		t.OfferQoS0(f, retain, ids, live)
@@ -100,7 +100,7 @@ func (c *conn) deliverWithAck(f *message.Fanout, d *session.Delivery, live *deli
 	defer c.unlock()
 	if c.sender.Queued() > 0 || !c.trySend(d) {
 		t := c.turn()
-		if t.LeaveToReplays(live) {
+		if t.LeaveToRetainedSends(live) {
 			return 0
 		}
 		t.Offer(f, d, live)

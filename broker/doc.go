@@ -15,7 +15,7 @@
 //	connecting  handshake.go, connect.go, enhanced_auth.go, open.go, resume.go, will.go, tenant.go
 //	reading     receive.go, order.go, pending.go, ratelimit.go, topic_service.go
 //	publishing  publish.go, publish_ack.go
-//	subscribing subscribe.go, replay.go (retained messages), share*.go (Shared Subscriptions), history.go
+//	subscribing subscribe.go, retained_send.go (retained messages), share*.go (Shared Subscriptions), history.go
 //	delivering  deliver.go, turn.go, queue_hold*.go
 //	overload    backlog.go, burst.go, slowdown.go, waiting.go, waits.go, memory.go
 //	closing     close.go, deadlines.go, revoke.go, gate.go, move.go

@@ -117,13 +117,13 @@ const (
 	lossLogInterval = 10 * time.Second
 )
 
-// Replays of retained messages.
+// Sending retained messages to new subscriptions.
 const (
 	// maxShortSubscribe is how many Topic Filters and retained messages a SUBSCRIBE may have to be
 	// answered through transport.Hub.Later, where other clients wait for it. That takes some
 	// microseconds.
 	maxShortSubscribe = 16
-	// maxPrefetchTime is how long SUBACK waits for the first page of a replay.
+	// maxPrefetchTime is how long SUBACK waits for the first page of a retained send.
 	maxPrefetchTime = 2 * time.Second
 )
 

@@ -100,10 +100,10 @@ func (c *conn) heldMemory() heldMemory {
 	if c.io.Freed() { // Released is closing the account
 		return heldMemory{}
 	}
-	queue, replays := c.sender.Portions()
+	queue, sends := c.sender.Portions()
 	output := c.io.PayloadPortion()
 	return heldMemory{
-		all:    c.account.Sum() + queue + replays + output,
+		all:    c.account.Sum() + queue + sends + output,
 		queue:  c.account.Reported(memory.Queue) + queue,
 		output: c.account.Reported(memory.Output) + output,
 	}

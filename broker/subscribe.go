@@ -127,9 +127,9 @@ type subscribeRequest struct {
 	// SUBACK is not sent too early. failed is their last error.
 	pendingRoutes atomic.Int32
 	failed        atomic.Pointer[error]
-	// replays are the replays that begin with SUBACK.
-	replays  []*delivery.Replay
-	snapshot *delivery.Snapshot // nil if no live message waits for them
+	// sends are the retained sends that begin with SUBACK.
+	sends []*delivery.RetainedSend
+	hold  *delivery.Hold // nil if no live message waits for them
 }
 
 // sysFilter is a subscription that gets the present values of topics below $SYS, as retained
@@ -161,7 +161,7 @@ func (s *subscribeRequest) noteReplaced(granted int, existed bool) {
 // routes that bring messages to this node.
 func (c *conn) subscribeTransient(s *subscribeRequest) {
 	s.pendingRoutes.Store(1)
-	c.beginSnapshot(s)
+	c.beginHold(s)
 	r := routeBatch{routes: make([]topic.Route, 0, len(s.granted))}
 	var p shoalpb.Subscription // reused for each subscription
 	for i, at := range s.granted {
@@ -182,39 +182,39 @@ func (c *conn) subscribeTransient(s *subscribeRequest) {
 	}
 	c.cancelRefused(s)
 	c.requestRoutes(s, &r)
-	c.matchAtOnce(s.replays)
+	c.matchAtOnce(s.sends)
 	c.routesAdded(s, nil)
 }
 
-// beginSnapshot makes the live messages of the new subscriptions wait, if the SUBSCRIBE may bring retained ones.
-func (c *conn) beginSnapshot(s *subscribeRequest) {
-	filters, replays := make([]delivery.NewFilter, 0, len(s.granted)), false
+// beginHold makes the live messages of the new subscriptions wait, if the SUBSCRIBE may bring retained ones.
+func (c *conn) beginHold(s *subscribeRequest) {
+	filters, bringsRetained := make([]delivery.NewFilter, 0, len(s.granted)), false
 	for _, at := range s.granted {
 		if sub := &s.requested[at]; s.cursors[at] == nil && !subscriptions.IsShared(sub.Filter) {
 			if _, exists := c.broker.subs.Lookup(c, sub.Filter); !exists {
 				filters = append(filters, delivery.NewFilter{Filter: sub.Filter, NoLocal: sub.NoLocal})
-				replays = replays || sub.RetainHandling != 2
+				bringsRetained = bringsRetained || sub.RetainHandling != 2
 			}
 		}
 	}
-	if replays {
+	if bringsRetained {
 		c.io.Lock()
-		s.snapshot = c.turn().BeginSnapshot(filters)
+		s.hold = c.turn().BeginHold(filters)
 		c.unlock()
 	}
 }
 
-// cancelRefused takes the filters that a limit has refused out of the snapshot. A filter that the packet has twice may
+// cancelRefused takes the filters that a limit has refused out of the hold. A filter that the packet has twice may
 // be both refused and granted, so the index decides.
 func (c *conn) cancelRefused(s *subscribeRequest) {
 	for _, at := range s.granted {
-		if s.snapshot == nil || !s.codes[at].Failed() {
+		if s.hold == nil || !s.codes[at].Failed() {
 			continue
 		}
 		filter := s.requested[at].Filter
 		if _, exists := c.broker.subs.Lookup(c, filter); !exists {
 			c.io.Lock()
-			c.turn().CancelReplay(filter)
+			c.turn().CancelRetainedSend(filter)
 			c.unlock()
 		}
 	}
@@ -222,8 +222,8 @@ func (c *conn) cancelRefused(s *subscribeRequest) {
 
 // matchAtOnce puts those new subscriptions in force whose routes the node has had for other clients. As with a single broker,
 // they match what is published right behind their SUBSCRIBE.
-func (c *conn) matchAtOnce(replays []*delivery.Replay) {
-	for _, r := range replays {
+func (c *conn) matchAtOnce(sends []*delivery.RetainedSend) {
+	for _, r := range sends {
 		if c.broker.cluster.IsRouteGapless(r.Filter()) {
 			c.io.Lock()
 			c.turn().PutInForce(r)
@@ -256,16 +256,16 @@ func (c *conn) requestRoutes(s *subscribeRequest, r *routeBatch) {
 // addSubscription adds one subscription, and its route to r. It reports whether the subscription has
 // replaced another.
 func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, limit int, code *packet.Code, r *routeBatch) (existed bool) {
-	replays := p.RetainHandling != 2 && !subscriptions.IsShared(p.Filter) // MQTT 5 §3.3.1.3, §4.8.2
-	var replay *delivery.Replay
-	if replays {
+	bringsRetained := p.RetainHandling != 2 && !subscriptions.IsShared(p.Filter) // MQTT 5 §3.3.1.3, §4.8.2
+	var send *delivery.RetainedSend
+	if bringsRetained {
 		since := c.broker.subs.Now() + 1
 		_, established := c.broker.subs.Lookup(c, p.Filter)
 		if established && p.RetainHandling != 0 { // it will be withdrawn, so no message is for it
 			since = math.MaxUint64
 		}
 		c.io.Lock()
-		replay = c.turn().AnnounceReplay(p.Filter, p.NoLocal, established, since, subscriptions.Bytes(p.Filter))
+		send = c.turn().AnnounceRetainedSend(p.Filter, p.NoLocal, established, since, subscriptions.Bytes(p.Filter))
 		c.unlock()
 	}
 	if c.broker.memory.IsShort(memory.RefuseConnects) {
@@ -283,14 +283,14 @@ func (c *conn) addSubscription(s *subscribeRequest, p *shoalpb.Subscription, lim
 		c.turn().SetNoLocal(p.Filter, p.NoLocal)
 		c.unlock()
 	}
-	if replays { // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]
+	if bringsRetained { // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]
 		sub, exists := c.broker.subs.Lookup(c, p.Filter)
 		c.io.Lock()
 		if ok && exists && (p.RetainHandling == 0 || !replaces) {
-			c.turn().ConfirmReplay(replay, s.snapshot, sub.Born, replaces)
-			s.replays = append(s.replays, replay)
+			c.turn().ConfirmRetainedSend(send, s.hold, sub.Born, replaces)
+			s.sends = append(s.sends, send)
 		} else {
-			c.turn().WithdrawReplay(replay)
+			c.turn().WithdrawRetainedSend(send)
 		}
 		c.unlock()
 	}
@@ -314,7 +314,7 @@ func (c *conn) routesAdded(s *subscribeRequest, err error) {
 	if s.pendingRoutes.Add(-1) > 0 {
 		return
 	}
-	if s.failed.Load() != nil || len(s.replays) == 0 || !c.prefetchReplay(s.replays, func() { c.finishTransientSubscribe(s) }) {
+	if s.failed.Load() != nil || len(s.sends) == 0 || !c.prefetchRetained(s.sends, func() { c.finishTransientSubscribe(s) }) {
 		c.finishTransientSubscribe(s)
 	}
 }
@@ -356,8 +356,8 @@ func (c *conn) completeSubscribe(s *subscribeRequest, err error, values []*shoal
 			c.turn().OfferSysValues(values, f.filter, f.id)
 		}
 	}
-	if len(s.replays) > 0 || s.snapshot != nil {
-		c.turn().StartReplays(s.replays, s.snapshot, err == nil)
+	if len(s.sends) > 0 || s.hold != nil {
+		c.turn().StartRetainedSends(s.sends, s.hold, err == nil)
 	}
 	c.endSubscribe()
 	c.unlock()
@@ -499,7 +499,7 @@ func (c *conn) unsubscribeTransient(filters []string) (existed []bool) {
 	for _, filter := range filters {
 		qos := c.broker.subs.Remove(c, filter)
 		c.io.Lock()
-		c.turn().CancelReplay(filter)
+		c.turn().CancelRetainedSend(filter)
 		had := c.removeHistoryReader(filter) || qos >= 0
 		c.unlock()
 		if had {

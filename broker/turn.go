@@ -65,10 +65,10 @@ func (a *connectResult) describe(c *delivery.Client) {
 // it also does what that has decided, which includes calls of the Link and the Cluster after the lock is released.
 func (c *conn) unlock() {
 	if !c.io.Freed() { // afterwards Released has closed the account
-		queue, replays := c.sender.Bytes()
+		queue, sends := c.sender.Bytes()
 		c.account.Report(&c.broker.ledger, memory.Incoming, c.unansweredBytes())
 		c.account.Report(&c.broker.ledger, memory.Queue, queue)
-		c.account.Report(&c.broker.ledger, memory.Replays, replays)
+		c.account.Report(&c.broker.ledger, memory.Replays, sends)
 	}
 	r := c.sender.End()
 	if r != nil {
@@ -152,7 +152,7 @@ func (c *conn) observe(notes []delivery.Note) {
 			}
 			c.traceDelivery(n.Message, n.QoS, n.Waited)
 			fallthrough
-		case delivery.NoteReplayed:
+		case delivery.NoteQoS0Entry:
 			if b.hasEventWatchers() {
 				c.recordSent(n.Message, n.QoS, n.ID, n.Dup)
 			}

@@ -8,7 +8,7 @@ func (b *Broker) Unstored() (messages int) {
 			continue
 		}
 		c.io.Lock()
-		if messages += c.sender.AwaitingSnapshots(); c.sender.HasUnfinished() {
+		if messages += c.sender.HeldMessages(); c.sender.HasUnfinished() {
 			messages += c.turn().MemberLoad().Unfinished
 		}
 		c.unlock()

@@ -142,7 +142,7 @@ func (t *Turn) SampleBacklog(lag *flowcontrol.Lag) BacklogSample {
 		local := t.localBacklog()
 		return BacklogSample{IsBehind: local.Waiting > 0, IsStarved: lag.IsStarved(local, t.waitsForBroker(), now), Blocks: t.isBlocking(), Silence: t.silence()}
 	case q.shardBacklog.report != nil:
-		reported, owed := q.shardBacklog, q.session.Owed()+q.session.Queued()+len(q.replayed)+q.early.entries()
+		reported, owed := q.shardBacklog, q.session.Owed()+q.session.Queued()+len(q.qos0Entries)+q.early.entries()
 		if reported.initial > 0 {
 			lag.Begin(reported.initial, now)
 			reported.initial = 0

@@ -1,8 +1,8 @@
 // Package delivery decides what one connection sends to its client, and in which order: live messages, the entries of
 // a durable session's queue, retained messages, and pages of histories.
 //
-// A Sender owns the queue and window of QoS 1 and 2, the QoS 0 messages that wait for them, the replays of retained
-// messages, and the Topic Aliases that the server assigns. It is pure: it has no lock, clock or goroutine, and it never
+// A Sender owns the queue and window of QoS 1 and 2, the QoS 0 messages that wait for them, the retained sends of new
+// subscriptions, and the Topic Aliases that the server assigns. It is pure: it has no lock, clock or goroutine, and it never
 // calls its holder. The holder, a connection of package broker, uses it in three steps under its own lock:
 //
 //	t := sender.Begin(&env) // the time, the limits, the permissions and the output
@@ -23,9 +23,9 @@
 //     and never if it is Ordered.
 //   - A retained message never follows a newer message of its topic.
 //   - A transient session gets the retained messages of a SUBSCRIBE before the live ones of its new subscriptions, unless the
-//     replay stalls, or these would overflow or expire. For a durable session, its shard sees to that.
+//     retained send stalls, or these would overflow or expire. For a durable session, its shard sees to that.
 //   - A large payload that waits, in a queue, a page or the output, is the one in Wire.Payloads.
-//   - Replays have at most one Read under way.
+//   - Retained sends have at most one Read under way.
 //   - Whatever waits for a time has asked for Tick in Ready.Wake.
 //
 // The zero Sender has no memory of its own: each part is allocated on first use, and Turns come from a pool.

@@ -23,8 +23,8 @@ func (t *Turn) Deliver(entries []session.Delivery) {
 	}
 	var f *message.Fanout // most batches need none
 	q, now := t.ensureQueue(), t.env.Now
-	first := q.session.SentHi() == 0 && q.replayedTo == 0 && q.shardBacklog == nil
-	if q.session.InFlight()+len(q.replayed) == 0 {
+	first := q.session.SentHi() == 0 && q.lastQoS0Entry == 0 && q.shardBacklog == nil
+	if q.session.InFlight()+len(q.qos0Entries) == 0 {
 		q.lastProgress = now
 	}
 	for i := range entries {
@@ -78,7 +78,7 @@ func (t *Turn) addEntry(d *session.Delivery) {
 	}
 	switch {
 	case d.QoS == 0:
-		t.addReplayed(*d)
+		t.addQoS0Entry(*d)
 	case d.Released: // the session keeps no message
 		q.session.Deliver(*d)
 	case d.Seq > q.session.LastSeq(): // otherwise a new leader has sent it again
@@ -89,48 +89,48 @@ func (t *Turn) addEntry(d *session.Delivery) {
 	}
 }
 
-// addReplayed takes a retained message of QoS 0.
-func (t *Turn) addReplayed(d session.Delivery) {
+// addQoS0Entry takes a retained message of QoS 0.
+func (t *Turn) addQoS0Entry(d session.Delivery) {
 	q := t.s.queue
-	if d.Seq <= q.replayedTo {
+	if d.Seq <= q.lastQoS0Entry {
 		return
 	}
-	q.replayedTo, d.Message = d.Seq, t.keep(&d)
+	q.lastQoS0Entry, d.Message = d.Seq, t.keep(&d)
 	q.setDeadline(d.Seq, &d, t.env.Now)
-	q.replayed = append(q.replayed, d)
+	q.qos0Entries = append(q.qos0Entries, d)
 	q.extraBytes += session.ContentBytes(&d)
 }
 
-// sendReplayed sends the first replayed message.
-func (t *Turn) sendReplayed() {
+// sendQoS0Entry sends the first of qos0Entries.
+func (t *Turn) sendQoS0Entry() {
 	q := t.s.queue
-	d := q.replayed[0]
+	d := q.qos0Entries[0]
 	t.sendPostponed(&d)
 	defer q.release(d.Message)
-	q.replayed[0] = session.Delivery{}
-	q.replayed = q.replayed[1:]
+	q.qos0Entries[0] = session.Delivery{}
+	q.qos0Entries = q.qos0Entries[1:]
 	q.extraBytes -= session.ContentBytes(&d)
 	q.lastProgress = t.env.Now // there was room in the output
 	if !t.sendPublish(&session.Send{Delivery: d}, t.env.mayReceive(d.Message)) {
 		return
 	}
 	if t.env.Watched {
-		t.note(Note{Kind: NoteReplayed, Message: d.Message})
+		t.note(Note{Kind: NoteQoS0Entry, Message: d.Message})
 	}
 	t.finish(d.Seq)
 }
 
-// isReplayedNext reports whether a replayed message comes before the next one of QoS 1 or 2. That
+// isQoS0EntryNext reports whether one of qos0Entries comes before the next one of QoS 1 or 2. That
 // may be a newer one of the same topic.
-func (q *queue) isReplayedNext() bool {
-	return len(q.replayed) > 0 && q.replayed[0].Seq < q.session.FirstQueued()
+func (q *queue) isQoS0EntryNext() bool {
+	return len(q.qos0Entries) > 0 && q.qos0Entries[0].Seq < q.session.FirstQueued()
 }
 
 // sentHi returns the highest Seq up to which everything was sent. No message of QoS 1 or 2 above it
-// was: see isReplayedNext.
+// was: see isQoS0EntryNext.
 func (q *queue) sentHi() uint64 {
-	if len(q.replayed) > 0 {
-		return min(q.session.SentHi(), q.replayed[0].Seq-1)
+	if len(q.qos0Entries) > 0 {
+		return min(q.session.SentHi(), q.qos0Entries[0].Seq-1)
 	}
 	return q.session.SentHi()
 }
@@ -144,8 +144,8 @@ func (q *queue) takeSentReport() (seq uint64) {
 	if first := q.session.FirstQueued(); first > 0 {
 		waits = first
 	}
-	if len(q.replayed) > 0 {
-		waits = min(waits, q.replayed[0].Seq)
+	if len(q.qos0Entries) > 0 {
+		waits = min(waits, q.qos0Entries[0].Seq)
 	}
 	if first := q.early.firstEntry(); first > 0 {
 		waits = min(waits, first)

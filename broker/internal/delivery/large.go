@@ -44,7 +44,7 @@ func (t *Turn) keep(d *session.Delivery) *shoalpb.Message {
 func (q *queue) release(m *shoalpb.Message) { q.payloads.Release(m.GetPayload()) }
 
 // keep is Turn.keep for a message of a page.
-func (rs *replayState) keep(table *payloads.Table, m *shoalpb.Message) *shoalpb.Message {
+func (rs *retainedSends) keep(table *payloads.Table, m *shoalpb.Message) *shoalpb.Message {
 	if !payloads.IsLarge(m.Payload) {
 		return m
 	}
@@ -55,12 +55,12 @@ func (rs *replayState) keep(table *payloads.Table, m *shoalpb.Message) *shoalpb.
 }
 
 // Portions returns the Sender's portions of the memory that Bytes leaves out: see payloads.Holder.Portion.
-func (s *Sender) Portions() (queue, replays int) {
+func (s *Sender) Portions() (queue, sends int) {
 	if s.queue != nil {
 		queue = s.queue.payloads.Portion()
 	}
-	if s.replays != nil {
-		replays = s.replays.payloads.Portion()
+	if s.retainedSends != nil {
+		sends = s.retainedSends.payloads.Portion()
 	}
-	return queue, replays
+	return queue, sends
 }

@@ -28,7 +28,7 @@ func TestLargePayloadWaitsOnce(t *testing.T) {
 		"withdrawn":        {"connect window=1; offer a qos=1; offer b qos=1 share=s LARGE", "leave s"},
 		"entry":            {"connect durable window=1; entry a seq=1 qos=1; entry b seq=2 qos=1 LARGE; entry b seq=2 qos=1 LARGE", "puback 1"},
 		"before SUBACK":    {"connect durable; set subscribing; entry a seq=1 qos=1 retain LARGE", "suback"},
-		"replayed entry":   {"connect durable; set gated; entry a seq=1 retain LARGE", "clear gated; resume"},
+		"entry of QoS 0":   {"connect durable; set gated; entry a seq=1 retain LARGE", "clear gated; resume"},
 		"postponed":        {"connect durable output=100000; set stalled; entry x size=20000; entry x size=30000; entry x size=30000; entry a retain ordered LARGE", "written"},
 		"page":             {"connect; subscribe a; suback; probed a; set gated; page a=1 LARGE", "clear gated; resume"},
 		"page, cancelled":  {"connect; subscribe a; suback; probed a; set gated; page a=1 LARGE", "unsubscribe a"},
@@ -50,10 +50,10 @@ func TestLargePayloadWaitsOnce(t *testing.T) {
 				play(p, c.begin)
 			}
 			for _, p := range players {
-				queue, replays := p.sender.Bytes()
-				ofQueue, ofReplays := p.sender.Portions()
-				if all := int(counted.Load()); all < 65000 || all > size || queue+replays > size/10 || ofQueue+ofReplays != all/2 {
-					t.Fatalf("the table has %d bytes; a Sender has %d of these, and %d of its own", counted.Load(), ofQueue+ofReplays, queue+replays)
+				queue, sends := p.sender.Bytes()
+				ofQueue, ofSends := p.sender.Portions()
+				if all := int(counted.Load()); all < 65000 || all > size || queue+sends > size/10 || ofQueue+ofSends != all/2 {
+					t.Fatalf("the table has %d bytes; a Sender has %d of these, and %d of its own", counted.Load(), ofQueue+ofSends, queue+sends)
 				}
 			}
 			play(players[0], c.end)

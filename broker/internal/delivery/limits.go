@@ -46,33 +46,34 @@ const (
 	historyPageBytes    = 256 << 10
 )
 
-// Replays of retained messages.
+// Retained sends, and the holds that wait for them.
 const (
-	// replayOutputBytes is how much output may wait while retained messages are sent. It is
+	// retainedOutputBytes is how much output may wait while retained messages are sent. It is
 	// enough for full TCP segments, and so little that PINGRESP and live messages are not
 	// delayed much.
-	replayOutputBytes = 64 << 10
-	// If a client is always behind, one round of retained messages adds 1/replayRoundDivisor to its
+	retainedOutputBytes = 64 << 10
+	// If a client is always behind, one round of retained messages adds 1/retainedRoundDivisor to its
 	// queue. So live messages wait only a little longer.
-	replayRoundDivisor = 8
-	// maxReplayStall is how long live messages wait for a replay that does not move. An election takes less.
-	maxReplayStall = 2 * time.Second
-	// maxMissedBytes bounds the topics that the replays of a session come back to: some ten thousand.
+	retainedRoundDivisor = 8
+	// maxHoldStall is how long live messages wait for a retained send that does not move. An election takes less.
+	maxHoldStall = 2 * time.Second
+	// maxMissedBytes bounds the topics that the retained sends of a session come back to: some ten thousand.
 	maxMissedBytes = 1 << 20
 	// maxReadFilters and maxReadBytes bound the filters of one Read.
 	maxReadFilters = 512
 	maxReadBytes   = 64 << 10
-	// maxLiveTopics bounds the topics that are recorded during a replay: there are two sets of this
+	// maxLiveTopics bounds the topics that are recorded during a retained send: there are two sets of this
 	// size.
 	maxLiveTopics  = 1 << 14
 	liveTopicBytes = 48
-	// maxPlainTopics bounds the topics without RETAIN that the replays of a session remember: those of a large plant fit.
+	// maxPlainTopics bounds the topics without RETAIN that the retained sends of a session remember: those of a large plant
+	// fit.
 	maxPlainTopics  = 1 << 18
 	plainTopicBytes = 16
-	// minReplayBackoff and maxReplayBackoff: a shard without a leader elects one in about a
+	// minReadBackoff and maxReadBackoff: a shard without a leader elects one in about a
 	// second; a cluster may be without a quorum for long.
-	minReplayBackoff = 100 * time.Millisecond
-	maxReplayBackoff = 5 * time.Second
+	minReadBackoff = 100 * time.Millisecond
+	maxReadBackoff = 5 * time.Second
 )
 
 // Backlogs.

@@ -11,9 +11,9 @@ import (
 // This file takes the live messages of a transient session. The holder lends them until it has handled Ready, so a
 // message that has to wait is copied.
 
-// isPrompt reports whether a new message neither waits for others nor concerns a replay.
+// isPrompt reports whether a new message neither waits for others nor concerns a retained send.
 func (s *Sender) isPrompt() bool {
-	return (s.queue == nil || !s.queue.hasWaitingLive()) && s.replays == nil
+	return (s.queue == nil || !s.queue.hasWaitingLive()) && s.retainedSends == nil
 }
 
 // TrySendQoS0 is OfferQoS0 or OfferSharedQoS0 if all that they would do is to send the message. Then it returns true, and
@@ -47,11 +47,11 @@ func mayStart(w *Wire, d *session.Delivery) bool {
 }
 
 // OfferQoS0 sends the message of f with QoS 0, lets it wait behind earlier messages, or drops it. live is nil
-// if replays need not look at it.
+// if retained sends need not look at it.
 func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Live) {
-	rs := t.s.replays
+	rs := t.s.retainedSends
 	value, staysLive := rs.isReplacedBy(live.ifRetained(), t.env.Client.ID)
-	if t.awaitSnapshot(f, session.Delivery{Retain: retain, Identifiers: ids, Message: f.Message}, live, value, staysLive) {
+	if t.holdLive(f, session.Delivery{Retain: retain, Identifiers: ids, Message: f.Message}, live, value, staysLive) {
 		return
 	}
 	live = live.ifRetained()
@@ -84,7 +84,7 @@ func (t *Turn) OfferQoS0(f *message.Fanout, retain bool, ids []uint32, live *Liv
 		rs.recordPlain(f.Message)
 		return
 	}
-	if reason == OutputFull || reason == NoMemory { // a replay cannot make up for the other reasons
+	if reason == OutputFull || reason == NoMemory { // a retained send cannot make up for the other reasons
 		rs.recordMissed(live)
 	}
 	t.ready.MissedValue = t.ready.MissedValue || reason == Unconfirmed && f.Message.Retain
@@ -98,12 +98,12 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 		t.count(Closed)
 		return
 	}
-	value, staysLive := t.s.replays.isReplacedBy(live.ifRetained(), t.env.Client.ID)
-	if t.awaitSnapshot(f, *d, live, value, staysLive) {
+	value, staysLive := t.s.retainedSends.isReplacedBy(live.ifRetained(), t.env.Client.ID)
+	if t.holdLive(f, *d, live, value, staysLive) {
 		return
 	}
 	live = live.ifRetained()
-	t.s.replays.recordRetained(f.Message)
+	t.s.retainedSends.recordRetained(f.Message)
 	if staysLive = staysLive && !d.Retain; value && !staysLive {
 		d.Retain, d.Value = true, true
 	}
@@ -121,14 +121,14 @@ func (t *Turn) Offer(f *message.Fanout, d *session.Delivery, live *Live) {
 	}
 	switch _, maxBytes := t.env.Client.dropLimits(); {
 	case taken:
-		t.s.replays.recordLive(live, value)
-		t.s.replays.recordPlain(f.Message)
+		t.s.retainedSends.recordLive(live, value)
+		t.s.retainedSends.recordPlain(f.Message)
 	case session.ContentBytes(d) <= maxBytes: // a larger one never fits
-		t.s.replays.recordMissed(live)
+		t.s.retainedSends.recordMissed(live)
 	}
 }
 
-// repeatAsValue queues a live message once more, as the retained message of a replay. Like those of pages, it pushes
+// repeatAsValue queues a live message once more, as the value that a retained send owes. Like those of pages, it pushes
 // out no other. It returns false if the queue is above its limits.
 func (t *Turn) repeatAsValue(f *message.Fanout, d session.Delivery) bool {
 	if s, c := t.s.queue.session, &t.env.Client; s.Queued() > c.MaxQueuedMessages || s.QueuedBytes() > c.MaxQueuedBytes {

@@ -48,8 +48,8 @@ func (q *queue) letCatchUp(now time.Duration) {
 // hasSent reports whether no entry up to seq is still to be sent.
 func (q *queue) hasSent(seq uint64) bool {
 	first := q.session.FirstQueued()
-	return (first == 0 || first > seq) && (len(q.replayed) == 0 || q.replayed[0].Seq > seq) &&
-		(max(q.session.LastSeq(), q.replayedTo) >= seq || q.delayed != nil && q.delayed.absentTo >= seq)
+	return (first == 0 || first > seq) && (len(q.qos0Entries) == 0 || q.qos0Entries[0].Seq > seq) &&
+		(max(q.session.LastSeq(), q.lastQoS0Entry) >= seq || q.delayed != nil && q.delayed.absentTo >= seq)
 }
 
 func (q *queue) hasDelayed() bool { return q.delayed != nil && len(q.delayed.list) > 0 }

@@ -177,7 +177,7 @@ func (t *Turn) sendPostponed(next *session.Delivery) {
 	switch {
 	case len(p.list) == 0:
 		q.delayed.postponed = nil
-	case next != nil || p.lacksRoom || q.session.Queued()+len(q.replayed) > 0 || q.early != nil:
+	case next != nil || p.lacksRoom || q.session.Queued()+len(q.qos0Entries) > 0 || q.early != nil:
 		p.idleSince = 0
 	case p.idleSince == 0: // no entry is in sight
 		p.idleSince = max(t.env.Now, 1)

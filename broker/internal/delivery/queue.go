@@ -38,7 +38,7 @@ type queue struct {
 	deadlines map[uint64]time.Duration
 	// delayed is nil until a QoS 0 message has had to wait.
 	delayed *delayedQoS0
-	// extraBytes is the size of the contents of replayed, early and delayed.
+	// extraBytes is the size of the contents of qos0Entries, early and delayed.
 	extraBytes int
 	// payloads has the large payloads of all these messages; nil before the first. See large.go.
 	payloads *payloads.Holder
@@ -46,10 +46,10 @@ type queue struct {
 	// The other fields are only for durable sessions.
 
 	shardBacklog *shardBacklog // nil unless the session has had a backlog
-	// replayed are retained messages of QoS 0 that wait for room in the output, in ascending order; replayedTo is the
+	// qos0Entries are retained messages of QoS 0 that wait for room in the output, in ascending order; lastQoS0Entry is the
 	// highest number received.
-	replayed   []session.Delivery
-	replayedTo uint64
+	qos0Entries   []session.Delivery
+	lastQoS0Entry uint64
 	// early is nil unless deliveries have come before the client is ready for them: see early.go.
 	early *earlyDeliveries
 	// reports are the entries with Delivery.Report that were not in Ready.Sent yet.
@@ -72,7 +72,7 @@ func (t *Turn) ensureQueue() *queue {
 
 // hasUnsent reports whether any packet is still to be sent.
 func (q *queue) hasUnsent() bool {
-	return q.hasWaitingLive() || len(q.replayed) > 0 || q.postponed() != nil || q.session.Owed() < q.session.InFlight()
+	return q.hasWaitingLive() || len(q.qos0Entries) > 0 || q.postponed() != nil || q.session.Owed() < q.session.InFlight()
 }
 
 // toQueued returns a delivery as it waits in the queue. Its message is that of keep, and its Age stays true: Age plus the
@@ -130,8 +130,8 @@ func (t *Turn) sendQueued() {
 	}
 	for q.hasUnsent() && !t.env.isFull() {
 		t.sendDelayed(false)
-		if q.isReplayedNext() {
-			t.sendReplayed()
+		if q.isQoS0EntryNext() {
+			t.sendQoS0Entry()
 			continue
 		}
 		s, ok := q.session.Next()

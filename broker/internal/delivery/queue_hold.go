@@ -87,9 +87,9 @@ func (t *Turn) judgeQueued(d *session.Delivery) (allowed, waits bool) {
 	default:
 		q.readable = readable{}
 		_, unexpired := t.unexpiredMessage(d)
-		// A retained message stays in its register, and the rest of its replay is not in the queue yet.
-		isReplayed := d.Retain && q.hold != nil && mayReadSome(permissions, q.hold.allowed)
-		return false, (unexpired || !t.mayExpire(d)) && !isReplayed
+		// A retained message stays in its register, and the rest of its retained send is not in the queue yet.
+		mayDiscard := d.Retain && q.hold != nil && mayReadSome(permissions, q.hold.allowed)
+		return false, (unexpired || !t.mayExpire(d)) && !mayDiscard
 	}
 	t.endQueueHold()
 	return true, false

@@ -101,8 +101,8 @@ type NoteKind uint8
 const (
 	// NoteSent: the message is in the output.
 	NoteSent NoteKind = iota
-	// NoteReplayed: the same for a retained message of QoS 0 from a shard, which is noted only with Wire.Watched.
-	NoteReplayed
+	// NoteQoS0Entry: the same for a retained message of QoS 0 from a shard, which is noted only with Wire.Watched.
+	NoteQoS0Entry
 	// NoteAck: the client has answered. Unless Wire.Watched is set, only failures are noted.
 	NoteAck
 	// NoteLost: the client does not get the message.
@@ -123,7 +123,7 @@ type Finished struct {
 	IsDenied bool
 }
 
-// Prefetched says how many messages the first page of a replay has. Waiter is the argument of Prefetch.
+// Prefetched says how many messages the first page of a retained send has. Waiter is the argument of Prefetch.
 type Prefetched struct {
 	Waiter   any
 	Messages int

@@ -63,8 +63,8 @@ func (s *cleanSession) Subscribe(subs []*shoalpb.Subscription) {
 		added = nil
 	}
 	t := s.turn()
-	wait := t.BeginSnapshot(added)
-	var confirmed []*Replay
+	wait := t.BeginHold(added)
+	var confirmed []*RetainedSend
 	for _, p := range subs {
 		former := s.subscriptions[p.Filter]
 		sub := Subscription{Born: former.Born, QoS: uint8(p.Qos), NoLocal: p.NoLocal, Retain: p.RetainAsPublished, Exists: true}
@@ -79,22 +79,22 @@ func (s *cleanSession) Subscribe(subs []*shoalpb.Subscription) {
 		if p.RetainHandling == 2 || strings.HasPrefix(p.Filter, "$share/") {
 			continue
 		}
-		r := t.AnnounceReplay(p.Filter, p.NoLocal, former.Exists, sub.Born, len(p.Filter))
+		r := t.AnnounceRetainedSend(p.Filter, p.NoLocal, former.Exists, sub.Born, len(p.Filter))
 		if former.Exists && p.RetainHandling == 1 {
-			t.WithdrawReplay(r)
+			t.WithdrawRetainedSend(r)
 			continue
 		}
-		t.ConfirmReplay(r, wait, sub.Born, former.Exists)
+		t.ConfirmRetainedSend(r, wait, sub.Born, former.Exists)
 		confirmed = append(confirmed, r)
 	}
-	t.StartReplays(confirmed, wait, true)
+	t.StartRetainedSends(confirmed, wait, true)
 	t.Subscribed()
 	s.end()
 }
 
 func (s *cleanSession) Unsubscribe(filter string) {
 	delete(s.subscriptions, filter)
-	s.turn().CancelReplay(filter)
+	s.turn().CancelRetainedSend(filter)
 	s.end()
 }
 
@@ -118,7 +118,7 @@ func (s *cleanSession) Publish(m *shoalpb.Message) {
 	}
 	t := s.turn()
 	switch live := (&Live{Message: m, Stamp: s.stamp, Overlaps: matches - 1}); {
-	case matches == 0, t.LeaveToReplays(live):
+	case matches == 0, t.LeaveToRetainedSends(live):
 	case d.QoS == 0:
 		t.OfferQoS0(f, d.Retain, nil, live)
 	default:

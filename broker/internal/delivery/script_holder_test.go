@@ -30,8 +30,8 @@ type player struct {
 	read          *Read
 	stamp         uint64
 	subscriptions map[string]Subscription
-	unanswered    []*Replay // they wait for SUBACK
-	snapshot      *Snapshot
+	unanswered    []*RetainedSend // they wait for SUBACK
+	hold          *Hold
 
 	// unaccounted is the number of copies that have matched, and that Ready has not counted as anything else. queued is
 	// the sum of Counts.Queued, and aliasBytes that of Counts.AliasBytes.
@@ -123,7 +123,7 @@ func (p *player) sayNotes(r *Ready) {
 	dropped := r.Counts.Dropped
 	for _, n := range r.Notes {
 		switch n.Kind {
-		case NoteSent, NoteReplayed:
+		case NoteSent, NoteQoS0Entry:
 			p.sayIf(p.env.Watched && n.QoS > 0, "noted %s%s", n.Message.Topic, word(n.IsTimed, "after %v", n.Waited))
 		case NoteAck:
 			p.say("noted %v for %s", n.Ack, n.Message.GetTopic())
@@ -207,20 +207,20 @@ func (p *player) checkAccounts() error {
 		delayed += q.early.qos0
 	}
 	waiting := 0
-	if rs := p.sender.replays; rs != nil {
-		for _, s := range rs.snapshots.list {
+	if rs := p.sender.retainedSends; rs != nil {
+		for _, s := range rs.holds.list {
 			waiting += len(s.waiting)
 		}
 	}
 	queueBytes, _ := p.sender.Bytes()
 	switch {
-	case p.unaccounted != delayed+waiting-p.sender.AwaitingSnapshots():
+	case p.unaccounted != delayed+waiting-p.sender.HeldMessages():
 		return fmt.Errorf("%d copies are not counted, but %d are delayed", p.unaccounted, delayed)
-	case !p.env.Client.Durable && p.queued != p.sender.Queued()+p.sender.AwaitingSnapshots():
+	case !p.env.Client.Durable && p.queued != p.sender.Queued()+p.sender.HeldMessages():
 		return fmt.Errorf("%d messages are counted as queued, but %d are", p.queued, p.sender.Queued())
 	case p.aliasBytes != p.sender.AliasBytes():
 		return fmt.Errorf("%d bytes of aliases are counted, but there are %d", p.aliasBytes, p.sender.AliasBytes())
-	case q != nil && q.session.Queued()+q.session.InFlight()+len(q.replayed)+q.early.entries()+delayed == 0 && queueBytes+len(q.deadlines)+len(q.refused) != 0:
+	case q != nil && q.session.Queued()+q.session.InFlight()+len(q.qos0Entries)+q.early.entries()+delayed == 0 && queueBytes+len(q.deadlines)+len(q.refused) != 0:
 		return fmt.Errorf("an empty queue has %d bytes, %d deadlines and %d refusals", queueBytes, len(q.deadlines), len(q.refused))
 	}
 	return nil

@@ -34,8 +34,8 @@ import (
 //	inspected [subscription=FILTER] [topic=TOPIC] [crowded] [others], retry    a queue that waits for the rules
 //	history-room, history TOPIC... [qos=N]
 //
-//	snapshot FILTER...                                   the new filters of the next SUBSCRIBE; without it, nothing waits
-//	subscribe FILTER [qos=N] [no-local] [no-replay] [prefetch], suback [failed], unsubscribe FILTER
+//	hold FILTER...                                       the new filters of the next SUBSCRIBE; without it, nothing waits
+//	subscribe FILTER [qos=N] [no-local] [no-retained] [prefetch], suback [failed], unsubscribe FILTER
 //	probed [FILTER...] [failed]                          these filters have retained messages
 //	page [TOPIC=VALUE...] [from=CLIENT] [expiry=DURATION] [size=BYTES] [more] [failed]    the answer to the last read
 //

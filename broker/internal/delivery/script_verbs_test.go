@@ -46,7 +46,7 @@ var verbs = map[string]func(*player, args){
 	"history-room": (*player).historyRoom,
 	"history":      (*player).history,
 
-	"snapshot":    (*player).beginSnapshot,
+	"hold":        (*player).beginHold,
 	"subscribe":   (*player).subscribe,
 	"suback":      (*player).suback,
 	"unsubscribe": (*player).unsubscribe,
@@ -179,7 +179,7 @@ func (p *player) offer(a args) {
 		p.sayRefusal(p.turn().OfferSharedQoS0(f, false, nil))
 	case d.Share != "":
 		p.sayRefusal(p.turn().OfferShared(&d, a.flag("needs-room")))
-	case p.turn().LeaveToReplays(live):
+	case p.turn().LeaveToRetainedSends(live):
 		p.unaccounted--
 	case d.QoS == 0:
 		p.turn().OfferQoS0(f, false, nil, live)
@@ -280,27 +280,27 @@ func (p *player) history(a args) {
 	p.sayIf(!p.turn().OfferHistory(&shoalpb.Subscription{Qos: uint32(a.number("qos", 0))}, page), "read again")
 }
 
-func (p *player) beginSnapshot(a args) {
+func (p *player) beginHold(a args) {
 	var filters []NewFilter
 	for _, filter := range a {
 		filters = append(filters, NewFilter{Filter: filter})
 	}
-	p.snapshot = p.turn().BeginSnapshot(filters)
+	p.hold = p.turn().BeginHold(filters)
 }
 
 func (p *player) subscribe(a args) {
 	p.stamp++
 	sub, replaces := p.subscriptions[a[0]]
 	sub.QoS, sub.NoLocal, sub.Exists = uint8(a.number("qos", 0)), a.flag("no-local"), true
-	r := p.turn().AnnounceReplay(a[0], sub.NoLocal, replaces, p.stamp, 100)
+	r := p.turn().AnnounceRetainedSend(a[0], sub.NoLocal, replaces, p.stamp, 100)
 	if replaces {
 		p.turn().SetNoLocal(a[0], sub.NoLocal)
 	}
-	if a.flag("no-replay") {
-		p.turn().WithdrawReplay(r)
+	if a.flag("no-retained") {
+		p.turn().WithdrawRetainedSend(r)
 	} else {
 		sub.Born = p.stamp
-		p.turn().ConfirmReplay(r, p.snapshot, sub.Born, replaces)
+		p.turn().ConfirmRetainedSend(r, p.hold, sub.Born, replaces)
 		p.unanswered = append(p.unanswered, r)
 	}
 	p.subscriptions[a[0]] = sub
@@ -312,14 +312,14 @@ func (p *player) suback(a args) {
 		p.env.ResumedAt = p.env.Now
 	}
 	p.env.Subscribing, p.env.HasSubscribed = false, true
-	p.turn().StartReplays(p.unanswered, p.snapshot, !a.flag("failed"))
+	p.turn().StartRetainedSends(p.unanswered, p.hold, !a.flag("failed"))
 	p.turn().Subscribed()
-	p.unanswered, p.snapshot = nil, nil
+	p.unanswered, p.hold = nil, nil
 }
 
 func (p *player) unsubscribe(a args) {
 	delete(p.subscriptions, a[0])
-	p.turn().CancelReplay(a[0])
+	p.turn().CancelRetainedSend(a[0])
 }
 
 func (p *player) probed(a args) {

@@ -9,10 +9,10 @@ import (
 
 // Sender is the state of the deliveries to one client. The zero value is ready for use. Not safe for concurrent use.
 type Sender struct {
-	queue   *queue        // nil until the first delivery of QoS 1 or 2
-	replays *replayState  // nil if no subscription waits for retained messages
-	aliases *givenAliases // nil for none
-	turn    *Turn         // nil after End
+	queue         *queue         // nil until the first delivery of QoS 1 or 2
+	retainedSends *retainedSends // nil if no subscription waits for retained messages
+	aliases       *givenAliases  // nil for none
+	turn          *Turn          // nil after End
 }
 
 // Turn is the access to a Sender from Begin to End.
@@ -63,20 +63,20 @@ func (t *Turn) UseAliases(maximum uint16) { t.s.aliases = newGivenAliases(maximu
 // AliasBytes returns the memory of the Topic Aliases.
 func (s *Sender) AliasBytes() int { return s.aliases.Bytes() }
 
-// Bytes estimates the memory of the unfinished messages, and that of the replays, without their large payloads.
-func (s *Sender) Bytes() (queue, replays int) {
+// Bytes estimates the memory of the unfinished messages, and that of the retained sends, without their large payloads.
+func (s *Sender) Bytes() (queue, sends int) {
 	if q := s.queue; q != nil {
 		queue = q.session.Bytes() + q.extraBytes - q.payloads.Bytes()
 	}
-	if s.replays != nil {
-		replays = s.replays.bytes()
+	if s.retainedSends != nil {
+		sends = s.retainedSends.bytes()
 	}
-	return queue, replays
+	return queue, sends
 }
 
 // HasWaiting reports whether anything waits to be sent. Otherwise Written and Resume send nothing.
 func (s *Sender) HasWaiting() bool {
-	return s.replays != nil || s.queue != nil && s.queue.hasUnsent()
+	return s.retainedSends != nil || s.queue != nil && s.queue.hasUnsent()
 }
 
 // LastProgress returns when the client of a durable session last acknowledged something, or got a message while nothing
@@ -98,24 +98,24 @@ func (s *Sender) Queued() int {
 
 // Written is Resume after the client has read a part of its output.
 func (t *Turn) Written() {
-	t.extendReplayOutput()
+	t.extendRetainedOutput()
 	t.Resume()
 }
 
 // Resume sends queued messages while the window allows it and the output is not full, and then
-// retained messages. Replayed ones are finished as soon as they are sent.
+// retained messages. Entries of QoS 0 are finished as soon as they are sent.
 func (t *Turn) Resume() {
 	for more := true; more; more = t.releaseEarly() {
 		t.sendQueued()
-		for q := t.s.queue; q != nil && len(q.replayed) > 0 && q.session.Queued() == 0 && t.env.Serving && !t.env.isFull() && !t.isGated(); {
-			t.sendReplayed()
+		for q := t.s.queue; q != nil && len(q.qos0Entries) > 0 && q.session.Queued() == 0 && t.env.Serving && !t.env.isFull() && !t.isGated(); {
+			t.sendQoS0Entry()
 			t.sendDelayed(false)
 		}
 	}
 	t.sendPostponed(nil)
 	t.updateLoan()
 	t.expireEntries()
-	t.continueReplays()
+	t.continueRetainedSends()
 	t.checkHistoryRoom()
 }
 
@@ -140,12 +140,12 @@ func (t *Turn) Tick() {
 			t.checkWindow()
 		}
 	}
-	if rs := t.activeReplays(); rs != nil && t.isDue(rs.snapshots.checkAt) {
-		t.checkSnapshots(rs)
+	if rs := t.activeRetainedSends(); rs != nil && t.isDue(rs.holds.checkAt) {
+		t.checkHolds(rs)
 	}
-	if rs := t.activeReplays(); rs != nil && t.isDue(rs.retryAt) {
+	if rs := t.activeRetainedSends(); rs != nil && t.isDue(rs.retryAt) {
 		rs.retryAt, rs.requesting = 0, false
-		t.continueReplays()
+		t.continueRetainedSends()
 	}
 }
 
@@ -169,11 +169,11 @@ func (t *Turn) Close(reason Reason) (sentHi uint64) {
 		t.endQueueHold()
 		q.payloads.ReleaseAll()
 	}
-	if rs := t.s.replays; rs != nil {
+	if rs := t.s.retainedSends; rs != nil {
 		t.dropWaiting(rs, reason)
 		rs.payloads.ReleaseAll()
 	}
-	t.s.queue, t.s.replays = nil, nil
+	t.s.queue, t.s.retainedSends = nil, nil
 	return sentHi
 }
 

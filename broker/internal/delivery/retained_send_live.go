@@ -10,10 +10,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// liveTopics remembers the live messages with RETAIN 1 that a session got while replays wait for
-// their topics. Its keys are hashes of the replay's filter and the topic, and of these and the
-// publisher. A collision of 64 bits, once in 10^9 replays of 100,000 topics, would leave a topic
-// out of the replay. It keeps between maxLiveTopics and twice that many. Older ones can be
+// liveTopics remembers the live messages with RETAIN 1 that a session got while retained sends wait for
+// their topics. Its keys are hashes of the filter and the topic, and of these and the
+// publisher. A collision of 64 bits, once in 10^9 retained sends of 100,000 topics, would leave a topic
+// out. It keeps between maxLiveTopics and twice that many. Older ones can be
 // forgotten: their messages have reached the registers before a later page is read.
 type liveTopics struct {
 	current, previous map[uint64]liveTopic
@@ -24,8 +24,8 @@ type liveTopics struct {
 }
 
 // liveTopic describes the latest message of a topic. stamp is when it was matched, as in
-// Live. valueStamp is the same for the latest message that replaced a replay's
-// retained message. count is the message's number among all that were recorded.
+// Live. valueStamp is the same for the latest message that replaced the message of a
+// retained send. count is the message's number among all that were recorded.
 type liveTopic struct{ stamp, valueStamp, count uint64 }
 
 // Live is a live message that is being delivered. Stamp is when it was matched, in the time of
@@ -65,7 +65,7 @@ func hashOf(parts ...string) uint64 {
 	return h.Sum64()
 }
 
-// record stores a message under a hash. isValue says that it replaced a replay's retained message.
+// record stores a message under a hash. isValue says that it replaced the message of a retained send.
 func (l *liveTopics) record(hash, stamp uint64, isValue bool) {
 	if len(l.current) >= maxLiveTopics {
 		l.current, l.previous = nil, l.current
@@ -101,23 +101,23 @@ func (l *liveTopics) latestSince(hash, since uint64) *liveTopic {
 	return &t
 }
 
-// eachWaiting calls visit for the replays that wait for the topic of m, among those of the
+// eachWaiting calls visit for the retained sends that wait for the topic of m, among those of the
 // subscriptions that m is for. rs and m may be nil.
-func (rs *replayState) eachWaiting(m *Live, visit func(*Replay)) {
+func (rs *retainedSends) eachWaiting(m *Live, visit func(*RetainedSend)) {
 	if m == nil || rs == nil {
 		return
 	}
 	name := m.Message.Topic
-	rs.eachMatching(name, func(r *Replay) {
+	rs.eachMatching(name, func(r *RetainedSend) {
 		if m.Stamp >= r.subscribedAt && r.waitsFor(name) && (m.Copies == nil || m.Copies.IsFor(m.Index, r.filter)) {
 			visit(r)
 		}
 	})
 }
 
-// eachMatching calls visit for the replays whose filters match a Topic Name, also for those that are only announced.
-func (rs *replayState) eachMatching(name string, visit func(*Replay)) {
-	rs.unfinished.match(name, func(r *Replay) bool {
+// eachMatching calls visit for the retained sends whose filters match a Topic Name, also for those that are only announced.
+func (rs *retainedSends) eachMatching(name string, visit func(*RetainedSend)) {
+	rs.unfinished.match(name, func(r *RetainedSend) bool {
 		visit(r)
 		return true
 	})
@@ -128,12 +128,12 @@ func (rs *replayState) eachMatching(name string, visit func(*Replay)) {
 	}
 }
 
-// LeaveToReplays reports whether a live message is only for new subscriptions that are not in force yet. Then it has not
-// matched, and their replays bring the topic. Otherwise the holder must offer it. Such a message may have come by the route of
-// an earlier subscription, and a newer one by none.
-func (t *Turn) LeaveToReplays(m *Live) bool {
-	rs, name, others := t.s.replays, m.Message.Topic, 1+m.Overlaps
-	rs.eachWaiting(m, func(r *Replay) {
+// LeaveToRetainedSends reports whether a live message is only for new subscriptions that are not in force yet. Then it has
+// not matched, and their retained sends bring the topic. Otherwise the holder must offer it. Such a message may have come by
+// the route of an earlier subscription, and a newer one by none.
+func (t *Turn) LeaveToRetainedSends(m *Live) bool {
+	rs, name, others := t.s.retainedSends, m.Message.Topic, 1+m.Overlaps
+	rs.eachWaiting(m, func(r *RetainedSend) {
 		switch {
 		case r.established || r.isInForce:
 		case slices.Contains(rs.subscribing, r), r.noLocal && m.Message.Publisher == t.env.Client.ID:
@@ -154,15 +154,15 @@ func (t *Turn) LeaveToReplays(m *Live) bool {
 	return true
 }
 
-// isReplacedBy reports whether a live message replaces the retained message of a replay of client: it is
-// the first of its topic, and the replay waits for the topic. staysLive says that it is also for a subscription
+// isReplacedBy reports whether a live message replaces a message of one of the retained sends to client: it is
+// the first of its topic, and the send waits for the topic. staysLive says that it is also for a subscription
 // that is not new, which has to get it as a live message ([MQTT-3.3.1-12]). rs and m may be nil.
-func (rs *replayState) isReplacedBy(m *Live, client string) (value, staysLive bool) {
+func (rs *retainedSends) isReplacedBy(m *Live, client string) (value, staysLive bool) {
 	if m == nil || rs == nil || len(m.Message.Payload) == 0 {
 		return false, false
 	}
 	others := 1 + m.Overlaps
-	rs.eachWaiting(m, func(r *Replay) {
+	rs.eachWaiting(m, func(r *RetainedSend) {
 		if r.noLocal && m.Message.Publisher == client {
 			return
 		}
@@ -177,11 +177,11 @@ func (rs *replayState) isReplacedBy(m *Live, client string) (value, staysLive bo
 
 // recordLive records a live message that the client will get. value is the result of
 // isReplacedBy. rs and m may be nil.
-func (rs *replayState) recordLive(m *Live, value bool) {
+func (rs *retainedSends) recordLive(m *Live, value bool) {
 	if m == nil || rs == nil {
 		return
 	}
-	rs.eachWaiting(m, func(r *Replay) {
+	rs.eachWaiting(m, func(r *RetainedSend) {
 		l, name := &rs.live, m.Message.Topic
 		l.count++
 		l.record(hashOf(r.filter, name), m.Stamp, value)
@@ -191,10 +191,10 @@ func (rs *replayState) recordLive(m *Live, value bool) {
 }
 
 // recordMissed records that the client does not get a live message, because its queue or its output
-// is full. Replays that wait for the topic have to bring the message, or a newer one, from a page
+// is full. Retained sends that wait for the topic have to bring the message, or a newer one, from a page
 // that is requested later. rs and m may be nil.
-func (rs *replayState) recordMissed(m *Live) {
-	rs.eachWaiting(m, func(r *Replay) {
+func (rs *retainedSends) recordMissed(m *Live) {
+	rs.eachWaiting(m, func(r *RetainedSend) {
 		l, own := &rs.live, hashOf(r.filter, m.Message.Topic, m.Message.Publisher)
 		l.count++
 		delete(l.current, own)
@@ -209,20 +209,20 @@ func (rs *replayState) recordMissed(m *Live) {
 // recordLost is recordMissed for a live message that has waited, with or without RETAIN.
 func (t *Turn) recordLost(d *session.Delivery) {
 	if d.Message.Retain && d.Share == "" {
-		t.s.replays.recordMissed(&Live{Message: d.Message, Stamp: math.MaxUint64})
+		t.s.retainedSends.recordMissed(&Live{Message: d.Message, Stamp: math.MaxUint64})
 	}
 }
 
-// replaySet has the unfinished replays of a session, at most one for each filter. A client may
+// retainedSendSet has the unfinished retained sends of a session, at most one for each filter. A client may
 // subscribe to thousands of filters at once, and mostly there are no messages for any of them. So
 // the filters are indexed only at the first lookup. The zero value is empty.
-type replaySet struct {
-	list    []*Replay // see Replay.index
-	filters topic.Trie[*Replay]
+type retainedSendSet struct {
+	list    []*RetainedSend // see RetainedSend.index
+	filters topic.Trie[*RetainedSend]
 	indexed bool // filters has what list has; otherwise it is empty
 }
 
-func (o *replaySet) add(r *Replay) {
+func (o *retainedSendSet) add(r *RetainedSend) {
 	r.index = len(o.list)
 	o.list = append(o.list, r)
 	if o.indexed {
@@ -230,8 +230,8 @@ func (o *replaySet) add(r *Replay) {
 	}
 }
 
-// remove removes a replay, which must be there.
-func (o *replaySet) remove(r *Replay) {
+// remove removes a retained send, which must be there.
+func (o *retainedSendSet) remove(r *RetainedSend) {
 	last := len(o.list) - 1
 	o.list[r.index] = o.list[last]
 	o.list[r.index].index = r.index
@@ -241,11 +241,11 @@ func (o *replaySet) remove(r *Replay) {
 		o.filters.Delete(r.filter)
 	}
 	if last == 0 {
-		*o = replaySet{}
+		*o = retainedSendSet{}
 	}
 }
 
-func (o *replaySet) buildIndex() {
+func (o *retainedSendSet) buildIndex() {
 	if o.indexed {
 		return
 	}
@@ -255,8 +255,8 @@ func (o *replaySet) buildIndex() {
 	}
 }
 
-// find returns the replay of a filter, nil if there is none.
-func (o *replaySet) find(filter string) *Replay {
+// find returns the retained send of a filter, nil if there is none.
+func (o *retainedSendSet) find(filter string) *RetainedSend {
 	if len(o.list) == 0 {
 		return nil
 	}
@@ -265,8 +265,8 @@ func (o *replaySet) find(filter string) *Replay {
 	return r
 }
 
-// match calls yield for the replays whose filters match a Topic Name, until yield returns false.
-func (o *replaySet) match(name string, yield func(*Replay) bool) {
+// match calls yield for the retained sends whose filters match a Topic Name, until yield returns false.
+func (o *retainedSendSet) match(name string, yield func(*RetainedSend) bool) {
 	if len(o.list) > 0 {
 		o.buildIndex()
 		o.filters.Match(name, yield)

@@ -9,10 +9,10 @@ import (
 	"github.com/shoalmq/shoal/broker/packet"
 )
 
-// TestReplayedIsNotOvertaken: while the client of a durable session does not read, its retained messages of
+// TestRetainedQoS0IsNotOvertaken: while the client of a durable session does not read, its retained messages of
 // QoS 0 wait for room in the output. A newer message of one of their topics, with QoS 1, must come after
 // them. Otherwise the client keeps the older value for ever.
-func TestReplayedIsNotOvertaken(t *testing.T) {
+func TestRetainedQoS0IsNotOvertaken(t *testing.T) {
 	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 10 << 10 })
 	long := strings.Repeat("x", 1000)
 	for i := range 50 {
@@ -38,10 +38,10 @@ func TestReplayedIsNotOvertaken(t *testing.T) {
 	}
 }
 
-// TestReplayedComesWithTheNextConnection: the client of a durable session reads some of its retained messages
+// TestRetainedQoS0ComesWithTheNextConnection: the client of a durable session reads some of its retained messages
 // and disconnects. Its next connection gets those of QoS 0 that were not sent, also if there are some with QoS 1
 // behind them.
-func TestReplayedComesWithTheNextConnection(t *testing.T) {
+func TestRetainedQoS0ComesWithTheNextConnection(t *testing.T) {
 	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 10 << 10 })
 	long := strings.Repeat("x", 1000)
 	for i := range 50 {
@@ -66,9 +66,9 @@ func TestReplayedComesWithTheNextConnection(t *testing.T) {
 	}
 }
 
-// TestReplayedIsCounted: retained messages of QoS 0 that wait for a client which does not read are memory that its
+// TestRetainedQoS0IsCounted: retained messages of QoS 0 that wait for a client which does not read are memory that its
 // connection holds.
-func TestReplayedIsCounted(t *testing.T) {
+func TestRetainedQoS0IsCounted(t *testing.T) {
 	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 10 << 10 })
 	long := strings.Repeat("x", 10_000)
 	for i := range 50 {

@@ -13,16 +13,16 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
-// TestReplayModel: whatever is published, subscribed and unsubscribed while pages
+// TestRetainedSendModel: whatever is published, subscribed and unsubscribed while pages
 // are under way, a client never gets an older value of a topic after a newer one,
 // and ends with the retained one of every topic it is owed.
-func TestReplayModel(t *testing.T) {
+func TestRetainedSendModel(t *testing.T) {
 	n := start(t)
 	pub := n.connect(packet.V5, "p")
 	run := 0
 	rapid.Check(t, func(rt *rapid.T) {
 		run++
-		m := &replayModel{n: n, pub: pub, name: fmt.Sprint("t", run), owed: map[string]bool{}, known: map[string]int{}}
+		m := &retainedSendModel{n: n, pub: pub, name: fmt.Sprint("t", run), owed: map[string]bool{}, known: map[string]int{}}
 		m.sub = n.connect(packet.V5, m.name)
 		defer m.sub.Close()
 		n.cluster.Hold(brokertest.Retained)
@@ -52,7 +52,7 @@ func TestReplayModel(t *testing.T) {
 	})
 }
 
-type replayModel struct {
+type retainedSendModel struct {
 	n        *node
 	pub, sub *mqtttest.Client
 	name     string
@@ -62,7 +62,7 @@ type replayModel struct {
 }
 
 // missing names a retained message that the client is owed and does not have.
-func (m *replayModel) missing() string {
+func (m *retainedSendModel) missing() string {
 	for filter, owed := range m.owed {
 		for _, topic := range []string{"a", "b"} {
 			kept := m.n.cluster.RetainedMessage(m.name + "/" + topic)
@@ -77,7 +77,7 @@ func (m *replayModel) missing() string {
 	return ""
 }
 
-func (m *replayModel) publish(t *rapid.T) {
+func (m *retainedSendModel) publish(t *rapid.T) {
 	m.last++
 	text := strconv.Itoa(m.last)
 	if rapid.IntRange(0, 4).Draw(t, "clear") == 0 {
@@ -91,10 +91,10 @@ func (m *replayModel) publish(t *rapid.T) {
 	})
 }
 
-var replayFilters = []string{"a", "b", "+"}
+var retainedSendFilters = []string{"a", "b", "+"}
 
-func (m *replayModel) subscribe(t *rapid.T) {
-	filter := rapid.SampledFrom(replayFilters).Draw(t, "filter")
+func (m *retainedSendModel) subscribe(t *rapid.T) {
+	filter := rapid.SampledFrom(retainedSendFilters).Draw(t, "filter")
 	handling := byte(rapid.IntRange(0, 2).Draw(t, "retain handling"))
 	_, existed := m.owed[filter]
 	m.owed[filter] = m.owed[filter] || handling == 0 || handling == 1 && !existed
@@ -103,15 +103,15 @@ func (m *replayModel) subscribe(t *rapid.T) {
 	m.read(t)
 }
 
-func (m *replayModel) unsubscribe(t *rapid.T) {
-	filter := rapid.SampledFrom(replayFilters).Draw(t, "filter")
+func (m *retainedSendModel) unsubscribe(t *rapid.T) {
+	filter := rapid.SampledFrom(retainedSendFilters).Draw(t, "filter")
 	delete(m.owed, filter)
 	m.sub.Write(&packet.Unsubscribe{PacketID: m.sub.NextID(), Filters: []string{m.name + "/" + filter}})
 	m.read(t)
 }
 
 // read takes what has come. The client answers, so that its window is open.
-func (m *replayModel) read(t *rapid.T) {
+func (m *retainedSendModel) read(t *rapid.T) {
 	for again := true; again; {
 		again = false
 		for _, p := range m.sub.Ping() {
@@ -126,7 +126,7 @@ func (m *replayModel) read(t *rapid.T) {
 	}
 }
 
-func (m *replayModel) take(t *rapid.T, p *packet.Publish) {
+func (m *retainedSendModel) take(t *rapid.T, p *packet.Publish) {
 	topic := string(p.Topic[len(m.name)+1:])
 	value, _ := strconv.Atoi(string(p.Forward[3:]))
 	if value < m.known[topic] {

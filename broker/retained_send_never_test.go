@@ -9,9 +9,9 @@ import (
 	"github.com/shoalmq/shoal/broker/test/brokertest"
 )
 
-// TestReplayPassesWhatTheClientNeverGets: somebody publishes again and again to a topic that a client may not read, or
+// TestRetainedSendPassesWhatTheClientNeverGets: somebody publishes again and again to a topic that a client may not read, or
 // messages that are too large for it. The client still gets its retained messages of the topics behind that one.
-func TestReplayPassesWhatTheClientNeverGets(t *testing.T) {
+func TestRetainedSendPassesWhatTheClientNeverGets(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ name, topic, payload string }{
 		{"too large", "t/000", strings.Repeat("x", 500)},

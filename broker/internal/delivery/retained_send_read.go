@@ -9,9 +9,9 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file reads the pages of the replays of a transient session. Only one request is in progress
+// This file reads the pages of the retained sends of a transient session. Only one request is in progress
 // at a time. Each request waits twice for the whole cluster, so it asks for the first pages of many
-// replays.
+// filters.
 
 // Read is a request for retained messages. It is immutable.
 type Read struct {
@@ -22,15 +22,15 @@ type Read struct {
 	IsProbe bool
 	From    session.RetainedCursor
 
-	replays   []*Replay // one for each filter, unless isRevisit
-	isRevisit bool      // Filters are missed topics of one replay
-	liveCount uint64    // liveTopics.count at the time of the request
+	sends     []*RetainedSend // one for each filter, unless isRevisit
+	isRevisit bool            // Filters are missed topics of one retained send
+	liveCount uint64          // liveTopics.count at the time of the request
 }
 
 // Subscriptions returns the filters of the subscriptions that an Answer with so many pages must describe.
 func (r *Read) Subscriptions(pages int) []string {
 	if r.isRevisit {
-		return filtersOf(r.replays)
+		return filtersOf(r.sends)
 	}
 	return r.Filters[:pages]
 }
@@ -53,18 +53,18 @@ type Subscription struct {
 	Exists          bool
 }
 
-// replayProgress says how far a replay has come. Most replays never need it, because they have no
+// sendProgress says how far a retained send has come. Most never need it, because they have no
 // messages.
-type replayProgress struct {
+type sendProgress struct {
 	from     session.RetainedCursor // end of the last page that was read
 	page     *retainedPage          // the unsent rest of that page, nil for none
 	lastSent string                 // the last topic that was sent, "" for none
 
 	// missed has the topics to come back to, each with liveTopics.count after its latest loss.
 	missed map[string]uint64
-	// revisiting: the replay has passed all topics, and its next page has missed ones.
+	// revisiting: the retained send has passed all topics, and its next page has missed ones.
 	revisiting bool
-	// mustRestart: there were too many missed topics to remember, so the replay begins again at its
+	// mustRestart: there were too many missed topics to remember, so the retained send begins again at its
 	// end.
 	mustRestart bool
 }
@@ -79,24 +79,24 @@ type retainedPage struct {
 	isRevisit bool // it has missed topics
 }
 
-func (r *Replay) ensureProgress() {
+func (r *RetainedSend) ensureProgress() {
 	if r.progress == nil {
-		r.progress = &replayProgress{}
+		r.progress = &sendProgress{}
 	}
 }
 
 // isUnread reports whether a topic comes after the pages that have arrived.
-func (r *replayProgress) isUnread(name string) bool {
+func (r *sendProgress) isUnread(name string) bool {
 	return !r.from.Done && (r.from.After == "" || topic.CompareNames(name, r.from.After) > 0)
 }
 
 // wantsFirstPage reports whether r has no page, and the next one is its first.
-func (r *Replay) wantsFirstPage() bool {
+func (r *RetainedSend) wantsFirstPage() bool {
 	return r.progress == nil || r.progress.page == nil && !r.progress.from.Done && r.progress.from.After == ""
 }
 
 // waitsFor reports whether r has not reached a matching topic yet, or has to come back to it.
-func (r *Replay) waitsFor(name string) bool {
+func (r *RetainedSend) waitsFor(name string) bool {
 	switch {
 	case r.progress == nil || r.progress.missed[name] != 0:
 		return true
@@ -106,18 +106,18 @@ func (r *Replay) waitsFor(name string) bool {
 	return r.progress.lastSent == "" || topic.CompareNames(name, r.progress.lastSent) > 0
 }
 
-// nextRead returns the request for the next page of the current replay. If there are new replays, it asks first which
+// nextRead returns the request for the next page of the current retained send. If there are new ones, it asks first which
 // of them have messages at all.
 //
 // Live messages may be newer than the page. To find out, the read must first wait for messages
 // that are on their way.
-func (rs *replayState) nextRead() *Read {
+func (rs *retainedSends) nextRead() *Read {
 	if list := rs.takeUnprobed(); len(list) > 0 {
-		return &Read{Filters: filtersOf(list), IsProbe: true, replays: list}
+		return &Read{Filters: filtersOf(list), IsProbe: true, sends: list}
 	}
 	r, liveCount := rs.current, rs.live.count
 	if r.progress.revisiting {
-		return &Read{Filters: r.progress.missedTopics(), replays: []*Replay{r}, isRevisit: true, liveCount: liveCount}
+		return &Read{Filters: r.progress.missedTopics(), sends: []*RetainedSend{r}, isRevisit: true, liveCount: liveCount}
 	}
 	list, from := rs.nextToRead(), r.progress.from
 	from.Settle = liveCount > 0
@@ -125,13 +125,13 @@ func (rs *replayState) nextRead() *Read {
 		r.ensureProgress()
 		rs.forgetUnread(r)
 	}
-	return &Read{Filters: filtersOf(list), From: from, replays: list, liveCount: liveCount}
+	return &Read{Filters: filtersOf(list), From: from, sends: list, liveCount: liveCount}
 }
 
-// nextToRead returns the current replay and, if it wants its first page, those that follow it and
+// nextToRead returns the current retained send and, if it wants its first page, those that follow it and
 // want theirs.
-func (rs *replayState) nextToRead() []*Replay {
-	list, bytes := []*Replay{rs.current}, len(rs.current.filter)
+func (rs *retainedSends) nextToRead() []*RetainedSend {
+	list, bytes := []*RetainedSend{rs.current}, len(rs.current.filter)
 	if !rs.current.wantsFirstPage() {
 		return list
 	}
@@ -147,7 +147,7 @@ func (rs *replayState) nextToRead() []*Replay {
 	return list
 }
 
-func filtersOf(list []*Replay) []string {
+func filtersOf(list []*RetainedSend) []string {
 	filters := make([]string, len(list))
 	for i, r := range list {
 		filters[i] = r.filter
@@ -155,15 +155,15 @@ func filtersOf(list []*Replay) []string {
 	return filters
 }
 
-// Probed takes the answer to a probe, and ends the replays that have no messages. some is nil if the probe has failed:
+// Probed takes the answer to a probe, and ends the retained sends that have no messages. some is nil if the probe has failed:
 // then all are read page by page.
 func (t *Turn) Probed(read *Read, some []bool) {
-	rs := t.activeReplays()
+	rs := t.activeRetainedSends()
 	if rs == nil {
 		return
 	}
 	rs.requesting = false
-	for i, r := range read.replays {
+	for i, r := range read.sends {
 		r.isInForce = r.isInForce || some != nil
 		if some != nil && !some[i] && !r.ended && !r.hasMissed {
 			rs.end(r)
@@ -172,11 +172,11 @@ func (t *Turn) Probed(read *Read, some []bool) {
 			t.endPrefetch(r, 0)
 		}
 	}
-	t.continueReplays()
+	t.continueRetainedSends()
 }
 
 // endPrefetch reports that the first page has arrived, or that there is none.
-func (t *Turn) endPrefetch(r *Replay, messages int) {
+func (t *Turn) endPrefetch(r *RetainedSend, messages int) {
 	if r.waiter != nil {
 		t.ready.Prefetched = append(t.ready.Prefetched, Prefetched{r.waiter, messages})
 		r.waiter = nil
@@ -185,7 +185,7 @@ func (t *Turn) endPrefetch(r *Replay, messages int) {
 
 // Fetched takes the answer to a Read that is no probe.
 func (t *Turn) Fetched(read *Read, answer *Answer) {
-	rs := t.activeReplays()
+	rs := t.activeRetainedSends()
 	if rs == nil {
 		return
 	}
@@ -194,15 +194,15 @@ func (t *Turn) Fetched(read *Read, answer *Answer) {
 	} else {
 		t.takePages(rs, read, answer)
 	}
-	t.continueReplays()
+	t.continueRetainedSends()
 }
 
-func (t *Turn) takePages(rs *replayState, read *Read, answer *Answer) {
+func (t *Turn) takePages(rs *retainedSends, read *Read, answer *Answer) {
 	for i, got := range answer.Pages {
-		r, sub := read.replays[i], answer.Subscriptions[i]
+		r, sub := read.sends[i], answer.Subscriptions[i]
 		if t.endPrefetch(r, len(got.Messages)); t.acceptPage(rs, r, sub.Exists, answer.Failed) {
 			if r.progress.from = got.Next; len(got.Messages) == 0 { // otherwise it may have to be read again
-				rs.snapshots.progressAt = t.env.Now
+				rs.holds.progressAt = t.env.Now
 			}
 			t.keepPage(rs, r, &retainedPage{messages: slices.Clone(got.Messages), liveCount: read.liveCount, sub: sub})
 		}
@@ -212,13 +212,13 @@ func (t *Turn) takePages(rs *replayState, read *Read, answer *Answer) {
 // acceptPage reports whether r can use the answer to its request. exists says whether its
 // subscription still exists. A request that has failed is repeated later, because a shard may have
 // no leader at the moment.
-func (t *Turn) acceptPage(rs *replayState, r *Replay, exists, failed bool) bool {
+func (t *Turn) acceptPage(rs *retainedSends, r *RetainedSend, exists, failed bool) bool {
 	switch {
 	case r.ended:
 	case !exists:
 		rs.end(r)
 	case failed:
-		rs.backoff = min(max(2*rs.backoff, minReplayBackoff), maxReplayBackoff)
+		rs.backoff = min(max(2*rs.backoff, minReadBackoff), maxReadBackoff)
 		rs.requesting, rs.retryAt = true, t.wakeAfter(rs.backoff)
 	default:
 		rs.backoff = 0
@@ -228,7 +228,7 @@ func (t *Turn) acceptPage(rs *replayState, r *Replay, exists, failed bool) bool 
 }
 
 // keepPage stores a page that has arrived, unless it is empty.
-func (t *Turn) keepPage(rs *replayState, r *Replay, p *retainedPage) {
+func (t *Turn) keepPage(rs *retainedSends, r *RetainedSend, p *retainedPage) {
 	if len(p.messages) == 0 {
 		return
 	}
@@ -242,7 +242,7 @@ func (t *Turn) keepPage(rs *replayState, r *Replay, p *retainedPage) {
 	rs.pageBytes += p.bytes
 }
 
-func (rs *replayState) dropPage(r *Replay) {
+func (rs *retainedSends) dropPage(r *RetainedSend) {
 	if r.progress.page != nil {
 		for _, m := range r.progress.page.messages {
 			rs.payloads.Release(m.Payload)

@@ -12,41 +12,42 @@ import (
 
 // This file lets the retained messages of a SUBSCRIBE come before the live messages that its new subscriptions bring, because
 // tools take the first live message for the end of the retained ones. A live message that replaces a retained one counts as
-// retained. If the replays stall, or what waits would overflow or expire, live messages pass.
+// retained. If the retained sends stall, or what waits would overflow or expire, live messages pass.
 
-// Snapshot is one SUBSCRIBE of a transient session, until its replays have passed all topics.
-type Snapshot struct {
+// Hold keeps the live messages for the new subscriptions of one SUBSCRIBE, until its retained sends have passed all topics.
+// Only transient sessions have one. QueueHold is something else: a queue that waits for the access rules.
+type Hold struct {
 	filters []NewFilter
-	// open counts its replays that have topics ahead, plus one until SUBACK.
+	// open counts its retained sends that have topics ahead, plus one until SUBACK.
 	open    int
 	number  uint64             // ascends with the SUBSCRIBEs
 	waiting []session.Delivery // in order; Age is when the wait began
 	dueAt   time.Duration      // when one of waiting will have spent half of its lifetime
 }
 
-// snapshots are those of a session. The zero value has none.
-type snapshots struct {
-	list       []*Snapshot
+// holds has all Holds of a session. The zero value has none.
+type holds struct {
+	list       []*Hold
 	lastNumber uint64
 	// hasFinished: one of list has nothing open.
 	hasFinished bool
-	// byFilter has the new subscriptions that still exist. It is nil until it is needed, because most snapshots end before that.
+	// byFilter has the new subscriptions that still exist. It is nil until it is needed, because most holds end before that.
 	byFilter *topic.Trie[indexedFilter]
 	// byTopic says where messages of a topic wait. All later ones must wait there too.
 	byTopic map[string]waitingTopic
 	// bytes is the size of all that waits, and acked counts those of QoS 1 and 2.
 	bytes, acked int
-	// progressAt is when a replay has last moved, or the wait has begun. checkAt is when checkSnapshots is due, 0 for never.
+	// progressAt is when a retained send has last moved, or the wait has begun. checkAt is when checkHolds is due, 0 for never.
 	progressAt, checkAt time.Duration
 	// dueAt is the earliest dueAt in list.
 	dueAt time.Duration
 }
 
 // endAt returns when live messages have to pass.
-func (all *snapshots) endAt() time.Duration { return min(all.progressAt+maxReplayStall, all.dueAt) }
+func (all *holds) endAt() time.Duration { return min(all.progressAt+maxHoldStall, all.dueAt) }
 
 type waitingTopic struct {
-	in *Snapshot
+	in *Hold
 	// hasRetained: one of the messages was published with RETAIN, so a page may have a newer value.
 	hasRetained bool
 }
@@ -59,44 +60,44 @@ type NewFilter struct {
 
 type indexedFilter struct {
 	filter  string
-	in      *Snapshot
+	in      *Hold
 	noLocal bool
 }
 
-// BeginSnapshot is called before the subscriptions of a SUBSCRIBE are made, with the filters that the session lacks. Give the
-// result to ConfirmReplay and StartReplays. It may be nil.
-func (t *Turn) BeginSnapshot(filters []NewFilter) *Snapshot {
+// BeginHold is called before the subscriptions of a SUBSCRIBE are made, with the filters that the session lacks. Give the
+// result to ConfirmRetainedSend and StartRetainedSends. It may be nil.
+func (t *Turn) BeginHold(filters []NewFilter) *Hold {
 	if len(filters) == 0 || !t.env.Serving {
 		return nil
 	}
-	all := &t.ensureReplays().snapshots
+	all := &t.ensureRetainedSends().holds
 	all.lastNumber++
-	s := &Snapshot{filters: filters, open: 1, number: all.lastNumber, dueAt: math.MaxInt64}
-	if all.list = append(all.list, s); all.byFilter != nil {
-		all.index(s)
+	h := &Hold{filters: filters, open: 1, number: all.lastNumber, dueAt: math.MaxInt64}
+	if all.list = append(all.list, h); all.byFilter != nil {
+		all.index(h)
 	}
-	return s
+	return h
 }
 
-func (all *snapshots) index(s *Snapshot) {
-	for _, f := range s.filters {
-		all.byFilter.Set(f.Filter, indexedFilter{filter: f.Filter, in: s, noLocal: f.NoLocal})
+func (all *holds) index(h *Hold) {
+	for _, f := range h.filters {
+		all.byFilter.Set(f.Filter, indexedFilter{filter: f.Filter, in: h, noLocal: f.NoLocal})
 	}
 }
 
 // ensureByFilter returns byFilter, and builds it at the first call.
-func (all *snapshots) ensureByFilter() *topic.Trie[indexedFilter] {
+func (all *holds) ensureByFilter() *topic.Trie[indexedFilter] {
 	if all.byFilter == nil {
 		all.byFilter = &topic.Trie[indexedFilter]{Unordered: true}
-		for _, s := range all.list {
-			all.index(s)
+		for _, h := range all.list {
+			all.index(h)
 		}
 	}
 	return all.byFilter
 }
 
 // setNoLocal changes the option of a new subscription. It ignores other filters.
-func (all *snapshots) setNoLocal(filter string, noLocal bool) {
+func (all *holds) setNoLocal(filter string, noLocal bool) {
 	if len(all.list) == 0 {
 		return
 	}
@@ -106,35 +107,35 @@ func (all *snapshots) setNoLocal(filter string, noLocal bool) {
 }
 
 // removeFilter stops a filter from holding further messages. Those that wait already stay.
-func (all *snapshots) removeFilter(filter string) {
+func (all *holds) removeFilter(filter string) {
 	if len(all.list) > 0 {
 		all.ensureByFilter().Delete(filter)
 	}
 }
 
-// finishPart counts down Snapshot.open. s may be nil.
-func (all *snapshots) finishPart(s *Snapshot) {
-	if s != nil {
-		s.open--
-		all.hasFinished = all.hasFinished || s.open == 0
+// finishPart counts down Hold.open. h may be nil.
+func (all *holds) finishPart(h *Hold) {
+	if h != nil {
+		h.open--
+		all.hasFinished = all.hasFinished || h.open == 0
 	}
 }
 
-// leaveSnapshot records that no live message has to wait for r any more.
-func (rs *replayState) leaveSnapshot(r *Replay) {
-	rs.snapshots.finishPart(r.snapshot)
-	r.snapshot = nil
+// leaveHold records that no live message has to wait for r any more.
+func (rs *retainedSends) leaveHold(r *RetainedSend) {
+	rs.holds.finishPart(r.hold)
+	r.hold = nil
 }
 
-// awaitedBy returns the snapshot that a live message has to wait for, or nil. If the copy is for the subscriptions of several,
+// awaitedBy returns the hold in which a live message has to wait, or nil. If the copy is for the subscriptions of several,
 // that is the oldest. isValue says that it replaces a retained message. rs and m may be nil.
-func (rs *replayState) awaitedBy(m *Live, client string, isValue bool) (oldest *Snapshot) {
-	if rs == nil || m == nil || len(rs.snapshots.list) == 0 {
+func (rs *retainedSends) awaitedBy(m *Live, client string, isValue bool) (oldest *Hold) {
+	if rs == nil || m == nil || len(rs.holds.list) == 0 {
 		return nil
 	}
-	all := &rs.snapshots
-	if s := all.byTopic[m.Message.Topic].in; s != nil || isValue {
-		return s
+	all := &rs.holds
+	if h := all.byTopic[m.Message.Topic].in; h != nil || isValue {
+		return h
 	}
 	others := 1 + m.Overlaps
 	all.ensureByFilter().Match(m.Message.Topic, func(x indexedFilter) bool {
@@ -151,57 +152,57 @@ func (rs *replayState) awaitedBy(m *Live, client string, isValue bool) (oldest *
 	return oldest
 }
 
-// awaitSnapshot lets a live message wait if it has to, and reports whether it does. d has the message of f. value and
+// holdLive lets a live message wait if it has to, and reports whether it does. d has the message of f. value and
 // staysLive are the results of isReplacedBy.
-func (t *Turn) awaitSnapshot(f *message.Fanout, d session.Delivery, live *Live, value, staysLive bool) bool {
-	s := t.s.replays.awaitedBy(live, t.env.Client.ID, value)
-	if s == nil || !t.hasRoomToWait(&d) {
+func (t *Turn) holdLive(f *message.Fanout, d session.Delivery, live *Live, value, staysLive bool) bool {
+	h := t.s.retainedSends.awaitedBy(live, t.env.Client.ID, value)
+	if h == nil || !t.hasRoomToWait(&d) {
 		return false
 	}
 	d.Message = f.Keep()
 	if staysLive && !d.Retain {
 		t.ready.Counts.Matched++
-		t.keepWaiting(s, d)
+		t.keepWaiting(h, d)
 	}
 	d.Retain, d.Value = d.Retain || value, value
-	t.keepWaiting(s, d)
-	t.s.replays.recordLive(live.ifRetained(), value)
+	t.keepWaiting(h, d)
+	t.s.retainedSends.recordLive(live.ifRetained(), value)
 	return true
 }
 
 // hasRoomToWait reports whether d and all that waits already could be offered at once without a loss. If not, it ends all
-// snapshots, so that d is next. Only half of the queue's room may wait: the rest is for what comes while the client catches up.
+// holds, so that d is next. Only half of the queue's room may wait: the rest is for what comes while the client catches up.
 func (t *Turn) hasRoomToWait(d *session.Delivery) bool {
-	rs := t.s.replays
-	all := &rs.snapshots
+	rs := t.s.retainedSends
+	all := &rs.holds
 	size := session.ContentBytes(d) + messageOverheadBytes
 	if !t.mayWait(all.bytes+size) || d.QoS > 0 && !t.queueWouldTake(2*(all.acked+1), 2*(all.bytes+size)) {
-		t.endSnapshots(rs, true)
+		t.endHolds(rs, true)
 		return false
 	}
 	return true
 }
 
-// keepWaiting adds a delivery, which must own its message, to a snapshot.
-func (t *Turn) keepWaiting(s *Snapshot, d session.Delivery) {
-	rs := t.s.replays
-	all := &rs.snapshots
+// keepWaiting adds a delivery, which must own its message, to a hold.
+func (t *Turn) keepWaiting(h *Hold, d session.Delivery) {
+	rs := t.s.retainedSends
+	all := &rs.holds
 	if all.bytes == 0 {
 		all.progressAt, all.dueAt = t.env.Now, math.MaxInt64
 	}
 	if d.Message.ExpiryMs != nil { // the other half is for the time in which the client catches up
-		s.dueAt = min(s.dueAt, t.env.Now+remainingExpiry(&d)/2)
-		all.dueAt = min(all.dueAt, s.dueAt)
+		h.dueAt = min(h.dueAt, t.env.Now+remainingExpiry(&d)/2)
+		all.dueAt = min(all.dueAt, h.dueAt)
 	}
 	if all.checkAt == 0 || all.endAt() < all.checkAt {
 		all.checkAt = t.wakeAfter(all.endAt() - t.env.Now)
 	}
 	d.Age, d.Message = t.env.Now-d.Age, rs.keep(t.env.Payloads, d.Message)
-	s.waiting = append(s.waiting, d)
+	h.waiting = append(h.waiting, d)
 	if all.byTopic == nil {
 		all.byTopic = map[string]waitingTopic{}
 	}
-	all.byTopic[d.Message.Topic] = waitingTopic{s, d.Message.Retain || all.byTopic[d.Message.Topic].hasRetained}
+	all.byTopic[d.Message.Topic] = waitingTopic{h, d.Message.Retain || all.byTopic[d.Message.Topic].hasRetained}
 	t.countWaiting(all, &d, 1)
 }
 
@@ -214,7 +215,7 @@ func (t *Turn) queueWouldTake(messages, bytes int) bool {
 	return messages <= maxMessages && bytes <= maxBytes
 }
 
-func (t *Turn) countWaiting(all *snapshots, d *session.Delivery, sign int) {
+func (t *Turn) countWaiting(all *holds, d *session.Delivery, sign int) {
 	all.bytes += sign * (session.ContentBytes(d) + messageOverheadBytes)
 	if d.QoS > 0 {
 		all.acked += sign
@@ -222,39 +223,39 @@ func (t *Turn) countWaiting(all *snapshots, d *session.Delivery, sign int) {
 	}
 }
 
-// endSnapshots offers what has waited for the snapshots that are finished, or for all.
-func (t *Turn) endSnapshots(rs *replayState, evenOpen bool) {
-	all := &rs.snapshots
+// endHolds offers what has waited for the holds that are finished, or for all.
+func (t *Turn) endHolds(rs *retainedSends, evenOpen bool) {
+	all := &rs.holds
 	if !evenOpen && !all.hasFinished {
 		return
 	}
 	all.hasFinished, all.dueAt = false, math.MaxInt64
-	all.list = slices.DeleteFunc(all.list, func(s *Snapshot) bool {
-		if s.open > 0 && !evenOpen {
-			all.dueAt = min(all.dueAt, s.dueAt)
+	all.list = slices.DeleteFunc(all.list, func(h *Hold) bool {
+		if h.open > 0 && !evenOpen {
+			all.dueAt = min(all.dueAt, h.dueAt)
 			return false
 		}
-		for i := 0; all.byFilter != nil && i < len(s.filters); i++ {
-			if latest, _ := all.byFilter.Lookup(s.filters[i].Filter); latest.in == s {
-				all.byFilter.Delete(s.filters[i].Filter)
+		for i := 0; all.byFilter != nil && i < len(h.filters); i++ {
+			if latest, _ := all.byFilter.Lookup(h.filters[i].Filter); latest.in == h {
+				all.byFilter.Delete(h.filters[i].Filter)
 			}
 		}
-		t.offerWaiting(rs, s)
+		t.offerWaiting(rs, h)
 		t.s.queue.letCatchUp(t.env.Now)
-		s.filters = nil
+		h.filters = nil
 		return true
 	})
 }
 
-func (t *Turn) offerWaiting(rs *replayState, s *Snapshot) {
-	if len(s.waiting) == 0 {
+func (t *Turn) offerWaiting(rs *retainedSends, h *Hold) {
+	if len(h.waiting) == 0 {
 		return
 	}
 	f := message.NewFanout(nil)
 	defer f.Free()
-	for _, kept := range s.waiting {
-		delete(rs.snapshots.byTopic, kept.Message.Topic)
-		t.countWaiting(&rs.snapshots, &kept, -1)
+	for _, kept := range h.waiting {
+		delete(rs.holds.byTopic, kept.Message.Topic)
+		t.countWaiting(&rs.holds, &kept, -1)
 		d := t.afterWait(kept)
 		d.Age = 0
 		switch f.Reset(d.Message); {
@@ -267,12 +268,12 @@ func (t *Turn) offerWaiting(rs *replayState, s *Snapshot) {
 		}
 		rs.payloads.Release(kept.Message.Payload)
 	}
-	s.waiting = nil
+	h.waiting = nil
 }
 
-// checkSnapshots lets live messages pass if the replays have stalled, or a message is due.
-func (t *Turn) checkSnapshots(rs *replayState) {
-	all := &rs.snapshots
+// checkHolds lets live messages pass if the retained sends have stalled, or a message is due.
+func (t *Turn) checkHolds(rs *retainedSends) {
+	all := &rs.holds
 	if all.checkAt = 0; all.bytes == 0 {
 		return
 	}
@@ -280,14 +281,14 @@ func (t *Turn) checkSnapshots(rs *replayState) {
 		all.checkAt = t.wakeAfter(left)
 		return
 	}
-	t.endSnapshots(rs, true)
+	t.endHolds(rs, true)
 }
 
 // dropWaiting counts what has waited, when the connection ends.
-func (t *Turn) dropWaiting(rs *replayState, reason Reason) {
-	for _, s := range rs.snapshots.list {
-		for i := range s.waiting {
-			if t.countWaiting(&rs.snapshots, &s.waiting[i], -1); s.waiting[i].QoS > 0 {
+func (t *Turn) dropWaiting(rs *retainedSends, reason Reason) {
+	for _, h := range rs.holds.list {
+		for i := range h.waiting {
+			if t.countWaiting(&rs.holds, &h.waiting[i], -1); h.waiting[i].QoS > 0 {
 				t.count(reason)
 			} else {
 				t.count(Closed)
@@ -296,10 +297,10 @@ func (t *Turn) dropWaiting(rs *replayState, reason Reason) {
 	}
 }
 
-// AwaitingSnapshots returns how many messages of QoS 1 and 2 wait for retained ones.
-func (s *Sender) AwaitingSnapshots() int {
-	if s.replays == nil {
+// HeldMessages returns how many messages of QoS 1 and 2 wait for retained ones.
+func (s *Sender) HeldMessages() int {
+	if s.retainedSends == nil {
 		return 0
 	}
-	return s.replays.snapshots.acked
+	return s.retainedSends.holds.acked
 }

@@ -7,12 +7,12 @@ import (
 	"strings"
 )
 
-// This file lets the replay of a transient session come back to topics whose latest message the
+// This file lets the retained send of a transient session come back to topics whose latest message the
 // client has lost after their page was requested. Reading the page again instead would never end
 // while some topic changes all the time.
 
 // revisit records that r has to come back to a topic.
-func (rs *replayState) revisit(r *Replay, name string) {
+func (rs *retainedSends) revisit(r *RetainedSend, name string) {
 	if r.progress.missed[name] == 0 {
 		if r.progress.mustRestart = r.progress.mustRestart || rs.missedBytes >= maxMissedBytes; r.progress.mustRestart {
 			return
@@ -26,7 +26,7 @@ func (rs *replayState) revisit(r *Replay, name string) {
 }
 
 // clearMissed records that r need not come back to a topic.
-func (rs *replayState) clearMissed(r *Replay, name string) {
+func (rs *retainedSends) clearMissed(r *RetainedSend, name string) {
 	if r.progress != nil && r.progress.missed[name] != 0 {
 		rs.missedBytes -= len(name) + liveTopicBytes
 		delete(r.progress.missed, name)
@@ -34,7 +34,7 @@ func (rs *replayState) clearMissed(r *Replay, name string) {
 }
 
 // forgetUnread forgets the missed topics that the next pages will bring anyway.
-func (rs *replayState) forgetUnread(r *Replay) {
+func (rs *retainedSends) forgetUnread(r *RetainedSend) {
 	for name := range r.progress.missed {
 		if r.progress.isUnread(name) {
 			rs.clearMissed(r, name)
@@ -42,20 +42,20 @@ func (rs *replayState) forgetUnread(r *Replay) {
 	}
 }
 
-func (rs *replayState) forgetMissed(r *Replay) {
+func (rs *retainedSends) forgetMissed(r *RetainedSend) {
 	for name := range r.progress.missed {
 		rs.clearMissed(r, name)
 	}
 }
 
-// finishPass ends the current replay, which has sent its last page. If it has to come back to
-// topics, the other replays go first.
-func (rs *replayState) finishPass(r *Replay) {
-	rs.leaveSnapshot(r)
+// finishPass ends the current retained send, which has sent its last page. If it has to come back to
+// topics, the other retained sends go first.
+func (rs *retainedSends) finishPass(r *RetainedSend) {
+	rs.leaveHold(r)
 	switch {
 	case r.progress.mustRestart:
 		rs.forgetMissed(r)
-		*r.progress = replayProgress{}
+		*r.progress = sendProgress{}
 	case len(r.progress.missed) > 0:
 		r.progress.revisiting = true
 	default:
@@ -67,7 +67,7 @@ func (rs *replayState) finishPass(r *Replay) {
 
 // missedTopics returns as many missed topics as one request may have, first those that have been
 // quiet for longest.
-func (r *replayProgress) missedTopics() []string {
+func (r *sendProgress) missedTopics() []string {
 	names := slices.SortedFunc(maps.Keys(r.missed), func(a, b string) int { return cmp.Compare(r.missed[a], r.missed[b]) })
 	n := 0
 	for bytes := 0; n < min(len(names), maxReadFilters) && bytes < maxReadBytes; n++ {
@@ -77,8 +77,8 @@ func (r *replayProgress) missedTopics() []string {
 }
 
 // takeMissed takes the answer to a Read of missed topics.
-func (t *Turn) takeMissed(rs *replayState, read *Read, answer *Answer) {
-	r, sub := read.replays[0], answer.Subscriptions[0]
+func (t *Turn) takeMissed(rs *retainedSends, read *Read, answer *Answer) {
+	r, sub := read.sends[0], answer.Subscriptions[0]
 	if !t.acceptPage(rs, r, sub.Exists, answer.Failed) {
 		return
 	}

@@ -10,10 +10,10 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// TestReplayAfterFullQueue: while a client slowly takes retained messages, its queue is full, and new messages of topics that
-// the replay has not reached are dropped. The replay must bring them. Otherwise the client keeps an older one, or has none,
-// for ever.
-func TestReplayAfterFullQueue(t *testing.T) {
+// TestRetainedSendAfterFullQueue: while a client slowly takes retained messages, its queue is full, and new messages of
+// topics that the retained send has not reached are dropped. The send must bring them. Otherwise the client keeps an older
+// one, or has none, for ever.
+func TestRetainedSendAfterFullQueue(t *testing.T) {
 	for name, policy := range map[string]shoalpb.QueuePolicy{
 		"drop new": shoalpb.QueuePolicy_QUEUE_POLICY_DROP_NEW, "drop oldest": shoalpb.QueuePolicy_QUEUE_POLICY_DROP_OLDEST,
 	} {
@@ -49,8 +49,8 @@ func TestReplayAfterFullQueue(t *testing.T) {
 	}
 }
 
-// TestReplayAfterFullOutput is the same for QoS 0: the client does not read, and its output is full.
-func TestReplayAfterFullOutput(t *testing.T) {
+// TestRetainedSendAfterFullOutput is the same for QoS 0: the client does not read, and its output is full.
+func TestRetainedSendAfterFullOutput(t *testing.T) {
 	n := start(t, func(c *broker.Config) { c.MaxOutputBytes = 100 << 10 })
 	n.piped = true
 	long := strings.Repeat("x", 1000)
@@ -61,7 +61,7 @@ func TestReplayAfterFullOutput(t *testing.T) {
 	n.piped = false
 	pub := n.connect(packet.V5, "p")
 	sub.Write(&packet.Subscribe{PacketID: 1, Subscriptions: []packet.Subscription{{Filter: "t/+"}}})
-	await(t, "the replay to wait", func() bool { return n.metric("shoal_messages_delivered_total") > 60 })
+	await(t, "the retained send to wait", func() bool { return n.metric("shoal_messages_delivered_total") > 60 })
 	n.retain(pub, "t/140", "1", 0)
 	for range 100 {
 		pub.Publish("t/live", long, 0)

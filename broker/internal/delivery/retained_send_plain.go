@@ -2,15 +2,16 @@ package delivery
 
 import shoalpb "github.com/shoalmq/shoal/proto"
 
-// This file tracks the topics whose latest live message was plain: it had no RETAIN. Their retained messages are older, so
-// a replay leaves them out. No later page can make up for a forgotten topic of this kind, so they stay until the replay ends.
+// This file tracks the topics whose latest live message was plain: it had no RETAIN. Their retained messages are older, so a
+// retained send leaves them out. No later page can make up for a forgotten topic of this kind, so they stay until the send
+// ends.
 
 // recordPlain records a live message that the client will get, if it is plain. rs may be nil.
-func (rs *replayState) recordPlain(m *shoalpb.Message) {
+func (rs *retainedSends) recordPlain(m *shoalpb.Message) {
 	if rs == nil || m.Retain {
 		return
 	}
-	rs.eachMatching(m.Topic, func(r *Replay) {
+	rs.eachMatching(m.Topic, func(r *RetainedSend) {
 		if rs.plainTopics >= maxPlainTopics || r.endsPlain(m.Topic) {
 			return
 		}
@@ -23,11 +24,11 @@ func (rs *replayState) recordPlain(m *shoalpb.Message) {
 }
 
 // recordRetained records a live message if it has RETAIN, even if the client loses it. rs may be nil.
-func (rs *replayState) recordRetained(m *shoalpb.Message) {
+func (rs *retainedSends) recordRetained(m *shoalpb.Message) {
 	if rs == nil || !m.Retain || rs.plainTopics == 0 {
 		return
 	}
-	rs.eachMatching(m.Topic, func(r *Replay) {
+	rs.eachMatching(m.Topic, func(r *RetainedSend) {
 		if r.endsPlain(m.Topic) {
 			delete(r.plain, hashOf(m.Topic))
 			rs.plainTopics--
@@ -36,7 +37,7 @@ func (rs *replayState) recordRetained(m *shoalpb.Message) {
 }
 
 // endsPlain reports whether the latest message of a topic was plain.
-func (r *Replay) endsPlain(name string) bool {
+func (r *RetainedSend) endsPlain(name string) bool {
 	if len(r.plain) == 0 {
 		return false
 	}
@@ -44,7 +45,7 @@ func (r *Replay) endsPlain(name string) bool {
 	return ok
 }
 
-func (rs *replayState) forgetPlain(r *Replay) {
+func (rs *retainedSends) forgetPlain(r *RetainedSend) {
 	rs.plainTopics -= len(r.plain)
 	r.plain = nil
 }

@@ -8,7 +8,7 @@ import (
 	shoalpb "github.com/shoalmq/shoal/proto"
 )
 
-// This file reads retained messages from the Cluster, for the replays of a transient session.
+// This file reads retained messages from the Cluster, for the retained sends of a transient session.
 
 // readRetained gets the answer to a request of the Sender. The caller must not hold the lock.
 func (c *conn) readRetained(read *delivery.Read) {
@@ -52,18 +52,18 @@ func (c *conn) answerRead(read *delivery.Read, pages []session.RetainedPage, err
 	c.turn().Fetched(read, &answer)
 }
 
-// prefetch is a SUBACK that waits for the first page of a replay. The connection's lock guards it.
+// prefetch is a SUBACK that waits for the first page of a retained send. The connection's lock guards it.
 type prefetch struct {
 	finish  func()
 	timer   *time.Timer // calls finish if the page takes too long
 	filters int
-	// isWaiting: prefetchReplay has returned true. hasArrived: the page came before that.
+	// isWaiting: prefetchRetained has returned true. hasArrived: the page came before that.
 	isWaiting, hasArrived bool
 }
 
-// prefetchReplay calls finish when the first page of the replays has arrived, or after maxPrefetchTime. If there is
+// prefetchRetained calls finish when the first page of the retained sends has arrived, or after maxPrefetchTime. If there is
 // nothing to wait for it returns false, and the caller must call finish.
-func (c *conn) prefetchReplay(list []*delivery.Replay, finish func()) (waits bool) {
+func (c *conn) prefetchRetained(list []*delivery.RetainedSend, finish func()) (waits bool) {
 	p := &prefetch{finish: finish, filters: len(list)}
 	c.io.Lock()
 	if !c.turn().Prefetch(list, p) {

@@ -68,9 +68,9 @@ func (c *slowClient) drain() {
 	}
 }
 
-// TestReplayComesBack: a topic gets its first retained message after the replay has asked for its page, or whether there is
-// any. The client's queue is full.
-func TestReplayComesBack(t *testing.T) {
+// TestRetainedSendComesBack: a topic gets its first retained message after the retained send has asked for its page, or
+// whether there is any. The client's queue is full.
+func TestRetainedSendComesBack(t *testing.T) {
 	for _, op := range []brokertest.Op{brokertest.Retained, brokertest.AnyRetained} {
 		t.Run(string(op), func(t *testing.T) {
 			withSlowClient(t, func(t *testing.T, c *slowClient) {
@@ -92,16 +92,16 @@ func TestReplayComesBack(t *testing.T) {
 					}
 				}
 				if held := c.metric("shoal_memory_held_bytes", "replays"); held != 0 {
-					t.Errorf("the replay still holds %v bytes", held)
+					t.Errorf("the retained send still holds %v bytes", held)
 				}
 			})
 		})
 	}
 }
 
-// TestReplayUnderFlood: the client's queue is full all the time, and one topic changes all the time. The client gets the values
-// of all others meanwhile, and the last one of that topic afterwards.
-func TestReplayUnderFlood(t *testing.T) {
+// TestRetainedSendUnderFlood: the client's queue is full all the time, and one topic changes all the time. The client gets
+// the values of all others meanwhile, and the last one of that topic afterwards.
+func TestRetainedSendUnderFlood(t *testing.T) {
 	withSlowClient(t, func(t *testing.T, c *slowClient) {
 		const topics = 12
 		for i := range topics {
@@ -128,8 +128,8 @@ func TestReplayUnderFlood(t *testing.T) {
 	})
 }
 
-// TestReplayMissesTooMany: more topics are lost than a replay remembers.
-func TestReplayMissesTooMany(t *testing.T) {
+// TestRetainedSendMissesTooMany: more topics are lost than a retained send remembers.
+func TestRetainedSendMissesTooMany(t *testing.T) {
 	withSlowClient(t, func(t *testing.T, c *slowClient) {
 		const topics = 40
 		c.cluster.SetRetained(retained("t/z", "old", 1))
@@ -141,7 +141,7 @@ func TestReplayMissesTooMany(t *testing.T) {
 		}
 		c.cluster.ReleaseAll(brokertest.Retained)
 		if held := c.metric("shoal_memory_held_bytes", "replays"); held > 1200<<10 {
-			t.Errorf("the replay holds %v bytes", held)
+			t.Errorf("the retained send holds %v bytes", held)
 		}
 		if c.drain(); len(c.values) != topics+2 {
 			t.Errorf("the client has %d topics", len(c.values))
@@ -149,8 +149,8 @@ func TestReplayMissesTooMany(t *testing.T) {
 	})
 }
 
-// TestReplayUnderFloodOfQoS0: the client's output is full all the time.
-func TestReplayUnderFloodOfQoS0(t *testing.T) {
+// TestRetainedSendUnderFloodOfQoS0: the client's output is full all the time.
+func TestRetainedSendUnderFloodOfQoS0(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startPiped(t, func(c *broker.Config) { c.MaxOutputBytes = 4 << 20 })
 		n.cluster.SetRetained(retained("t/a", "value", 0))

@@ -9,9 +9,9 @@ import (
 	"github.com/shoalmq/shoal/broker/test/mqtttest"
 )
 
-// TestReplayNoLocal: a client's own message reaches it through an older subscription. It is not the retained message of a
+// TestRetainedSendNoLocal: a client's own message reaches it through an older subscription. It is not the retained message of a
 // new one with No Local, so RETAIN is 0 ([MQTT-3.3.1-12]), and the new one still gets its retained message with RETAIN 1.
-func TestReplayNoLocal(t *testing.T) {
+func TestRetainedSendNoLocal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startPiped(t)
 		sub := n.connect(packet.V5, "s")

@@ -220,11 +220,11 @@ func TestRetainedFirstSparesOlderSubscription(t *testing.T) {
 	}
 }
 
-// TestReplayLarge: a replay of 100,000 topics is complete, and within the
+// TestRetainedSendLarge: a retained send of 100,000 topics is complete, and within the
 // window.
 //
 //test:norace
-func TestReplayLarge(t *testing.T) {
+func TestRetainedSendLarge(t *testing.T) {
 	topics := 100_000
 	if testing.Short() {
 		topics = 10_000
@@ -258,12 +258,12 @@ func TestReplayLarge(t *testing.T) {
 	}
 }
 
-// TestReplaySlowReader: a client that does not read costs a page and some
-// output, not the replay; when it reads again neither PINGRESP nor live messages
+// TestRetainedSendSlowReader: a client that does not read costs a page and some
+// output, not the retained send; when it reads again neither PINGRESP nor live messages
 // come behind all of it, and nothing is dropped.
 //
 //test:norace
-func TestReplaySlowReader(t *testing.T) {
+func TestRetainedSendSlowReader(t *testing.T) {
 	if testing.Short() {
 		t.Skip("fills memory")
 	}
@@ -315,9 +315,9 @@ func TestReplaySlowReader(t *testing.T) {
 	}
 }
 
-// TestReplaySkipsLive: what was delivered live since the subscription stands is
+// TestRetainedSendSkipsLive: what was delivered live since the subscription stands is
 // not followed by an older page; what another subscription got before is.
-func TestReplaySkipsLive(t *testing.T) {
+func TestRetainedSendSkipsLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 			n := startPiped(t)
@@ -342,10 +342,10 @@ func TestReplaySkipsLive(t *testing.T) {
 	})
 }
 
-// TestReplayValueComesLive: what is published to a topic that a replay has not passed is
-// the replay's value, with RETAIN 1, once; a topic that it has passed, and what clears
+// TestRetainedSendValueComesLive: what is published to a topic that a retained send has not passed counts as
+// its retained value, with RETAIN 1, once; a topic that it has passed, and what clears
 // one, comes with RETAIN 0. The page leaves the topics out.
-func TestReplayValueComesLive(t *testing.T) {
+func TestRetainedSendValueComesLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for qos := packet.QoS0; qos <= packet.QoS2; qos++ {
 			n := startPiped(t)
@@ -396,10 +396,10 @@ func TestReplayValueComesLive(t *testing.T) {
 	})
 }
 
-// TestReplayOfTwoWriters: what another client has written, which the subscriber did not
-// get live, is brought by the replay if it is newer than what came live, and not if
+// TestRetainedSendOfTwoWriters: what another client has written, which the subscriber did not
+// get live, is brought by the retained send if it is newer than what came live, and not if
 // it is older.
-func TestReplayOfTwoWriters(t *testing.T) {
+func TestRetainedSendOfTwoWriters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, newer := range []bool{false, true} {
 			n := startPiped(t)
@@ -426,10 +426,10 @@ func TestReplayOfTwoWriters(t *testing.T) {
 	})
 }
 
-// TestReplayEnds: with UNSUBSCRIBE, also over a page under way; it begins anew
+// TestRetainedSendEnds: with UNSUBSCRIBE, also over a page under way; it begins anew
 // when a subscription is replaced with Retain Handling 0, and goes on with 1 and
 // 2 ([MQTT-3.8.4-4]). One page is under way at any time.
-func TestReplayEnds(t *testing.T) {
+func TestRetainedSendEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := startPiped(t)
 		for i := range 150 {
@@ -473,8 +473,8 @@ func TestReplayEnds(t *testing.T) {
 	})
 }
 
-// TestReplayRetried: a shard without a leader delays a replay, and nothing else.
-func TestReplayRetried(t *testing.T) {
+// TestRetainedSendRetried: a shard without a leader delays a retained send, and nothing else.
+func TestRetainedSendRetried(t *testing.T) {
 	n := start(t)
 	n.cluster.SetRetained(retained("a", "x", 2))
 	n.cluster.Fail(brokertest.Retained, session.ErrUnavailable)
@@ -486,8 +486,8 @@ func TestReplayRetried(t *testing.T) {
 	sub.ExpectPublish("a", "x")
 }
 
-// TestReplayExpiry: the interval left goes on running here.
-func TestReplayExpiry(t *testing.T) {
+// TestRetainedSendExpiry: the interval left goes on running here.
+func TestRetainedSendExpiry(t *testing.T) {
 	inFakeTime(t, func(t *testing.T, n *node) {
 		for i, ms := range []uint64{100_000, 3_000, 100_000} {
 			for qos := range uint32(2) {
