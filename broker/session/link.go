@@ -456,9 +456,9 @@ func CommitTimeOf(d time.Duration) CommitTime {
 // Duration reverses CommitTimeOf.
 func (c CommitTime) Duration() time.Duration { return time.Duration(c) * commitTimeUnit }
 
-// RetainedCursor is the position of a replay of retained messages.
+// RetainedCursor is the position of a retained send.
 type RetainedCursor struct {
-	// After is the last topic that was read. Group is only for replays of durable sessions: see
+	// After is the last topic that was read. Group is only for durable sessions: see
 	// shard.PageRequest.
 	Group uint32
 	After string
