@@ -11,7 +11,8 @@
 //
 //   - The Table touches a history's row before it changes the history.
 //   - Offsets only rise. After a restore or a recovery they skip all that readers may have seen.
-//   - Retention removes whole parts, oldest first, and none while slots move or a backup is loaded.
+//   - Retention removes whole parts, oldest first, and the open one block by block. It waits while slots move or a backup is loaded.
+//   - NextExpiry is when retention has something to remove. Whatever makes that earlier sets Changes.DeadlineMoved.
 //   - No shortage removes a part behind the pin. Only max-age does, and a max-bytes that somebody has chosen.
 //   - A record that a reader can no longer get counts as missed in its cursor, once.
 //   - Definitions, pins and readers' subscriptions are immutable, because checkpoints and the leader share them.

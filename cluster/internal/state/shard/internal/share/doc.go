@@ -2,7 +2,8 @@
 // them, and which member gets a message. Only package shard calls it. It is as pure as the shard, whose lock guards it.
 //
 // Shards do not match a Shared Subscription, because the publisher's node chooses which shard gets a message. Its choice is a
-// shoalpb.Pick, and the Table chooses among the members in this shard.
+// shoalpb.Pick, and the Table chooses among the members in this shard. It never sees the strategy, only what
+// cluster/internal/replication/routing/share.go has made of it in the fields of the Pick.
 //
 // The Table knows a member by its Client Identifier, and by a handle that it only hands back. It is told who joins, leaves and
 // connects. A fence and a queue change too often for that, so each choice is given a function that returns a member's Load.
