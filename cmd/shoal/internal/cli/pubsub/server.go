@@ -89,7 +89,7 @@ func (f *serverFlags) check() error {
 		if err := f.readURL(); err != nil {
 			return err
 		}
-	} else if err := f.readHosts(); err != nil {
+	} else if err := f.readGivenHosts(); err != nil {
 		return err
 	}
 	f.tls.useSystemCAs = f.tls.useSystemCAs || f.port == 8883 && !f.tls.isEnabled() && f.unix == "" // as Mosquitto does
@@ -124,6 +124,27 @@ func (f *serverFlags) useScheme(scheme string) bool {
 	}
 	f.webSocket = f.webSocket || strings.HasPrefix(scheme, "ws")
 	return true
+}
+
+// readGivenHosts reads -h. A host without a scheme changes only the host of SHOAL_BROKER, so that a password does not lose its TLS.
+func (f *serverFlags) readGivenHosts() error {
+	first, _, _ := strings.Cut(os.Getenv("SHOAL_BROKER"), ",")
+	namesPlainPort := f.port == 1883 || f.port == 8083 || strings.HasSuffix(f.hosts, ":1883")
+	if first == "" || !f.flagSet.Changed("host") || strings.Contains(f.hosts, "://") || namesPlainPort {
+		return f.readHosts()
+	}
+	usual := serverFlags{hosts: first}
+	if err := usual.readHosts(); err != nil {
+		return fmt.Errorf("SHOAL_BROKER, which has the scheme and the port for -h: %w", err)
+	}
+	if _, port, err := net.SplitHostPort(usual.hosts); err == nil && f.port == 0 && (usual.webSocket || !f.webSocket) {
+		if err := f.flagSet.Set("port", port); err != nil {
+			return fmt.Errorf("SHOAL_BROKER: %q is no port", port)
+		}
+	}
+	f.tls.useSystemCAs = f.tls.useSystemCAs || usual.tls.isEnabled() && !f.tls.isEnabled()
+	f.webSocket = f.webSocket || usual.webSocket
+	return f.readHosts()
 }
 
 // readHosts reads the URLs in -h, because other clients accept URLs in place of hosts.

@@ -44,18 +44,25 @@ func TestServers(t *testing.T) {
 	}
 }
 
-// TestServersFromVariables: the variables stand in for -h and --cafile, and give way to flags.
+// TestServersFromVariables: the variables stand in for -h and --cafile, and give way to flags. -h alone keeps their TLS.
 func TestServersFromVariables(t *testing.T) {
-	t.Setenv("SHOAL_BROKER", "mqtts://a:8883,mqtts://b:8884")
+	t.Setenv("SHOAL_BROKER", "mqtts://a:8885,mqtts://b:8884")
 	t.Setenv("SHOAL_BROKER_CA", "ours")
 	for args, want := range map[string]string{
-		"":                             "[a:8883 b:8884] CA=ours system=false",
-		"--cafile x":                   "[a:8883 b:8884] CA=x system=false",
+		"":                             "[a:8885 b:8884] CA=ours system=false",
+		"--cafile x":                   "[a:8885 b:8884] CA=x system=false",
 		"-p 1884":                      "[127.0.0.1:1884] CA= system=false",
-		"-h c":                         "[c:1883] CA= system=false",
+		"-h c":                         "[c:8885] CA=ours system=true",
+		"-h c:1,d":                     "[c:1 d:8885] CA=ours system=true",
+		"-h c -p 2":                    "[c:2] CA=ours system=true",
+		"-h c --ws":                    "[c:8084] CA=ours system=true",
+		"-h c --cafile x":              "[c:8885] CA=x system=false",
+		"-h c -p 1883":                 "[c:1883] CA= system=false",
+		"-h c:1883":                    "[c:1883] CA= system=false",
+		"-h mqtt://c":                  "[c:1883] CA= system=false",
 		"-h c -p 8883":                 "[c:8883] CA=ours system=true",
 		"-L mqtts://c/t":               "[c:8883] CA=ours system=true",
-		"-h c --tls-use-os-certs=true": "[c:8883] CA= system=true",
+		"-h c --tls-use-os-certs=true": "[c:8885] CA= system=true",
 		"--unix /s":                    "[/s] CA= system=false",
 	} {
 		var f clientFlags
