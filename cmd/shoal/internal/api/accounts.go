@@ -70,5 +70,5 @@ func (a *LocalAccounts) identify(r *http.Request) (by Token, why string, status 
 	if err != nil {
 		why = "this node has logins, and cannot tell which account is asking (" + err.Error() + ")"
 	}
-	return by, fmt.Sprintf("no token: %s. On the node's machine, `%s` prints one", why, a.PrintToken), http.StatusUnauthorized
+	return by, fmt.Sprintf("no token: %s. In the node's container, or as root on its machine, `%s` prints one", why, a.PrintToken), http.StatusUnauthorized
 }

@@ -14,8 +14,8 @@ import (
 
 // On a node with logins, loopback proves nothing: the machine's other accounts can reach it too.
 
-// localTokenFile is the name of the token in the data directory.
-const localTokenFile = "api-token"
+// LocalTokenFile is the name of the token in the data directory.
+const LocalTokenFile = "api-token"
 
 // localAccounts returns nil if the API has other means to know its callers, or the operator has opened it.
 func (s *Server) localAccounts() *api.LocalAccounts {
@@ -23,11 +23,11 @@ func (s *Server) localAccounts() *api.LocalAccounts {
 	if !c.HasLogins() || s.env.IsOwnAccount == nil || c.HTTPAddr == "" || c.HTTPTokenFile != "" || c.HTTPJWT != nil || c.HTTPAllowProxied {
 		return nil
 	}
-	path := filepath.Join(c.DataDir, localTokenFile)
-	if abs, err := filepath.Abs(path); err == nil {
-		path = abs
+	dir := c.DataDir
+	if abs, err := filepath.Abs(dir); err == nil {
+		dir = abs
 	}
-	return &api.LocalAccounts{IsOwn: s.env.IsOwnAccount, TokenFile: path, PrintToken: "sudo cat " + value.ShellWord(path)}
+	return &api.LocalAccounts{IsOwn: s.env.IsOwnAccount, TokenFile: filepath.Join(dir, LocalTokenFile), PrintToken: "shoal config api-token --data-dir " + value.ShellWord(dir)}
 }
 
 // openLocalToken must be called when the node has its data directory. A full disk must not keep a node from starting.

@@ -3,8 +3,12 @@ package system
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"io/fs"
 	"net/netip"
 	"os"
+	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -52,7 +56,25 @@ func isOwnSocket(addr, peer netip.AddrPort) (bool, error) {
 	case a.ID.PeerPort != q.ID.PeerPort: // without a match, it answers with a listener at addr
 		return false, ErrEndClosed
 	}
-	return a.Owner == 0 || int(a.Owner) == os.Geteuid(), nil
+	if a.Owner != 0 && int(a.Owner) != os.Geteuid() {
+		return false, nil
+	}
+	return !isOverflowID(os.DirFS("/proc"), a.Owner), nil
+}
+
+// isOverflowID reports whether an ID may stand for any account that the process's user namespace does not map: see user_namespaces(7).
+// If the kernel does not tell, its default does.
+func isOverflowID(proc fs.FS, id uint32) bool {
+	overflow := uint32(65534)
+	if text, err := fs.ReadFile(proc, "sys/kernel/overflowuid"); err == nil {
+		_, _ = fmt.Sscan(string(text), &overflow)
+	}
+	if id != overflow {
+		return false
+	}
+	uidMap, _ := fs.ReadFile(proc, "self/uid_map")
+	mapsAll := slices.Equal(strings.Fields(string(uidMap)), []string{"0", "0", "4294967295"})
+	return !mapsAll
 }
 
 func askKernel(q *socketRequest) (a socketAnswer, err error) {

@@ -7,6 +7,7 @@ import (
 	"os"
 	"syscall"
 	"testing"
+	"testing/fstest"
 )
 
 // TestIsOwnAccount: a request that was sent just before its connection was closed must not count as root's.
@@ -49,5 +50,27 @@ func TestIsOwnAccount(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// TestOverflowID: the kernel gives that ID to each account that a user namespace does not map.
+func TestOverflowID(t *testing.T) {
+	const all, one = "         0          0 4294967295\n", "     65534     200000          1\n"
+	for _, c := range []struct {
+		overflow, uidMap string
+		id               uint32
+		want             bool
+	}{
+		{"65534\n", one, 65534, true},
+		{"65534\n", one, 65532, false},
+		{"65534\n", all, 65534, false},
+		{"1000\n", one, 1000, true},
+		{"1000\n", one, 65534, false},
+		{"", "", 65534, true},
+	} {
+		proc := fstest.MapFS{"sys/kernel/overflowuid": {Data: []byte(c.overflow)}, "self/uid_map": {Data: []byte(c.uidMap)}}
+		if got := isOverflowID(proc, c.id); got != c.want {
+			t.Errorf("%+v: %t", c, got)
+		}
 	}
 }

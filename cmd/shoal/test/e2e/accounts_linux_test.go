@@ -74,11 +74,11 @@ func TestOtherAccountsNeedToken(t *testing.T) {
 	}
 	ask(http.StatusUnauthorized, "/api/v1/retained", "0123456789abcdef")
 	refusal := ask(http.StatusUnauthorized, "/api/v1/retained", "")
-	command := regexp.MustCompile("`sudo (.*)`").FindStringSubmatch(refusal)
+	command := regexp.MustCompile("`shoal (.*)`").FindStringSubmatch(refusal)
 	if command == nil {
 		t.Fatalf("the refusal names no command: %s", refusal)
 	}
-	token, err := exec.Command("sh", "-c", command[1]).Output()
+	token, err := exec.Command("sh", "-c", `"$0" `+command[1], program).Output()
 	must(t, err)
 	n.restart("")
 	c.awaitReady()

@@ -35,6 +35,6 @@ and where each value comes from.`,
 		}
 		return nil
 	}
-	cmd.AddCommand(configCheckCommand(), fromMosquittoCommand())
+	cmd.AddCommand(configCheckCommand(), fromMosquittoCommand(), apiTokenCommand())
 	return cmd
 }

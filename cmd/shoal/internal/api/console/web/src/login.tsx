@@ -92,7 +92,7 @@ export function Login({ refusal, again }: { refusal: Problem; again: () => void 
       <button class="primary" form="login" disabled={state.running}>Log in</button>
       <p class="muted">
         A user needs a role: <code>shoal user set NAME --role read</code>.{" "}
-        {printsToken ? <>On the node's machine, <code>{shown(printsToken, 500)}</code> prints a token.</> : wantsToken ? <>Tokens are in the node's <code>http-token-file</code>, or else in <code>api-token</code> of its data directory.</> : !isByCompany && <>Without a login, {shown(refusal.message, 500)}.</>}
+        {printsToken ? <>In the node's container, or as root on its machine, <code>{shown(printsToken, 500)}</code> prints a token.</> : wantsToken ? <>Tokens are in the node's <code>http-token-file</code>, or else in <code>api-token</code> of its data directory.</> : !isByCompany && <>Without a login, {shown(refusal.message, 500)}.</>}
       </p>
     </Outside>
   );
