@@ -48,14 +48,19 @@ func TestNoEvictionPassesAPin(t *testing.T) {
 
 // TestHistoryAtItsQuota: it stops its publishers, and refuses what passes in excess. Its own limit removes unread messages instead.
 func TestHistoryAtItsQuota(t *testing.T) {
-	f := pinnedFixture(t, 1<<20)
+	f := pinnedFixture(t, 1<<30)
 	f.setRoom(1, 0)
 	if stops := f.stops(); len(stops) != 1 || stops[0].Client != "app" || stops[0].Filters[0] != "#" || f.publish("t", 10) > 0 {
 		t.Errorf("the stops are %v, or messages in transit are refused", stops)
 	}
 	f.propose(&shoalpb.Proposal{Room: &shoalpb.Room{Capacity: 1 << 20}})
-	if refused := f.publish("t", 10); refused != 10 || f.info("h").Messages != 210 {
-		t.Errorf("on a full disk, %d messages are refused: %v", refused, f.info("h"))
+	if refused := f.publish("t", 10); refused > 0 {
+		t.Errorf("at the shard's limit, %d messages in transit are refused, which later ones could overtake", refused)
+	}
+	f.setRoom(1, 0)
+	f.padding = 4 << 20
+	if refused := f.publish("t", 10); refused < 5 || refused > 6 || f.info("h").Messages != uint64(230-refused) {
+		t.Errorf("far beyond its quota, %d messages are refused: %v", refused, f.info("h"))
 	}
 
 	f = pinnedFixture(t, 1000)

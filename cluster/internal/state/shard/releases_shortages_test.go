@@ -192,6 +192,18 @@ var shortageScenes = []scene{
 		x.propose(&shoalpb.Proposal{HistoryPins: &shoalpb.HistoryPins{Pins: []*shoalpb.HistoryPin{{Name: "h", Id: 1, Client: "a"}}}})
 		x.publish(1, reading(1))
 	}},
+	{"a pinned history is at the limit of its shard", func(x stage) {
+		x.propose(tinyTails.Proposal(), roomOf(1<<30))
+		x.do(historyCommand(shoalpb.HistoryCommand_ACTION_ADD, definition("h", 0, 1<<20, "t")))
+		pin := &shoalpb.HistoryPin{Name: "h", Id: 1, Client: "a"}
+		for _, h := range x.m.Histories().Describe("h") {
+			pin.Id = h.State.Id
+		}
+		x.propose(&shoalpb.Proposal{HistoryPins: &shoalpb.HistoryPins{Pins: []*shoalpb.HistoryPin{pin}}})
+		x.publish(200, reading(1))
+		x.propose(&shoalpb.Proposal{Room: &shoalpb.Room{Capacity: 1 << 20}})
+		x.publish(1, reading(1))
+	}},
 	{"a backup has owners, replays, periods and files", func(x stage) {
 		x.propose(tinyTails.Proposal(), roomOf(1<<30))
 		period := &shoalpb.HistoryPeriod{SinceUs: 1, UntilUs: 2, Filter: "t"}

@@ -83,7 +83,8 @@ func (st *Store) mayLackDisk(h Handle) bool {
 }
 
 // DiskShortage is Shortage for the unread part of a history, which has stored bytes. isOverfull says that it has far exceeded its
-// quota since the last Room, or that nothing is left of the shard's.
+// quota since the last Room. Refusing sooner would break the order: the next Room often ends the shortage, and lets the messages
+// behind a refused one in.
 func (st *Store) DiskShortage(name string, owner, stored uint64) (limit shoalpb.Limit, isOverfull bool) {
 	r := st.room.limits
 	if r == nil {
@@ -93,7 +94,7 @@ func (st *Store) DiskShortage(name string, owner, stored uint64) (limit shoalpb.
 	if min(quota.Free(most, stored), ofShard) > st.blockingMargin() {
 		return "", false
 	}
-	return shoalpb.LimitDisk, ofShard == 0 || quota.Free(stored, most) >= st.tails.budget/8+inTransitBytes
+	return shoalpb.LimitDisk, quota.Free(stored, most) >= st.tails.budget/8+inTransitBytes || ofShard == 0 && !st.rules.HistoriesHaveMargin
 }
 
 func (st *Store) takesMemory(h Handle) bool { return h.tail() == nil || st.limits.QueuedCountsTails }

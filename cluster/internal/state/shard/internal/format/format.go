@@ -116,6 +116,7 @@ type Rules struct {
 	ReadersLimited         bool // readers count for the number and the memory of subscriptions
 	CountsUnread           bool // a removed history and an ended session leave what is needed to count unread messages
 	DefaultSizeKeepsUnread bool // the limit of size that nobody has chosen stops at a pin
+	HistoriesHaveMargin    bool // a history is overfull only far beyond its quota, and not as soon as the shard's is used up
 	HistoryPeriods         bool // a history remembers when it got and lost each filter, and when it was interrupted
 
 	// Backups.
@@ -226,5 +227,6 @@ func RulesOf(format uint32) Rules {
 		HistoryPeriods:       format >= logformat.FormatShortages,
 
 		DefaultSizeKeepsUnread: format >= logformat.FormatStops,
+		HistoriesHaveMargin:    format >= logformat.FormatStops,
 	}
 }
