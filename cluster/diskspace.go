@@ -62,6 +62,15 @@ func (n *Node) measureSpace(free uint64) freeSpace {
 type spaceState struct {
 	near    bool      // the disk may be low on space soon
 	trimmed time.Time // when the raft log was last trimmed
+	lacked  time.Time // when less than min-free-bytes were last free
+}
+
+// isLow is freeSpace.isLow, whose margin counts only for spaceSettleTime. A disk may never get that much again.
+func (s *spaceState) isLow(has freeSpace, want uint64, now time.Time, was bool) bool {
+	if has.isLow(want, false) {
+		s.lacked = now
+	}
+	return has.isLow(want, was && now.Sub(s.lacked) < spaceSettleTime)
 }
 
 // watchSpace measures the free space now and then, and often when it may soon be low:
@@ -92,7 +101,7 @@ func (n *Node) checkSpace(s *spaceState) {
 		return
 	}
 	has, was := n.measureSpace(free), n.health.low.Load()
-	low := has.isLow(want, was)
+	low := s.isLow(has, want, time.Now(), was)
 	s.near = !low && has.isLow(spaceNear*want, false)
 	n.health.low.Store(low)
 	n.health.short.Store(has.isLow(want, true))

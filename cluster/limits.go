@@ -54,6 +54,8 @@ const (
 	spaceCheckInterval     = time.Second
 	spaceCheckIntervalNear = 100 * time.Millisecond
 	spaceNear              = 4
+	// spaceSettleTime is how long a disk stays low that has just enough space again. Each change may move leaderships.
+	spaceSettleTime = 30 * time.Second
 	// The log is trimmed beyond 1/logSharePart of the free space. Its file never shrinks, so what it takes in a burst would be
 	// missing when queues have filled their room.
 	logSharePart = 8

@@ -243,7 +243,7 @@ func (n *Node) openServices() (err error) {
 	n.control = control.New(control.Config{
 		Settle: n.Links.AcceptSettle, Transfer: n.Links.Leads.AcceptTransfer, RepairAfter: n.config.RepairAfter,
 		DisksStall: n.disksStall,
-		Survey: func(ctx context.Context) control.Survey { // a node stays low until it has 1.5 times the reserve
+		Survey: func(ctx context.Context) control.Survey { // with less than 1.5 times the reserve, a node may stay low
 			return report.Survey(ctx, n.Reporter, n.config.MinFreeBytes*3/2)
 		},
 		Log: n.log, Heard: func() []gossip.Member { return n.gossip.Heard() }, Birth: n.proposeBirth, Late: n.metrics.Late, Step: n.config.step,

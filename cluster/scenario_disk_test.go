@@ -273,6 +273,25 @@ func TestLow(t *testing.T) {
 	}
 }
 
+// TestLowEndsWithoutItsMargin: a small disk never has one and a half times min-free-bytes.
+func TestLowEndsWithoutItsMargin(t *testing.T) {
+	var s spaceState
+	now, low := time.Now(), false
+	for i, step := range []struct {
+		after time.Duration
+		free  uint64
+		low   bool
+	}{
+		{0, 99, true}, {time.Hour, 99, true}, {spaceSettleTime - 1, 100, true}, {1, 100, false}, {1, 100, false},
+		{1, 99, true}, {1, 150, false},
+	} {
+		now = now.Add(step.after)
+		if low = s.isLow(freeSpace{disk: step.free}, 100, now, low); low != step.low {
+			t.Errorf("step %d: %t", i, low)
+		}
+	}
+}
+
 // holder stands for a connection with MQTT 3.
 type holder func(shortage error)
 
