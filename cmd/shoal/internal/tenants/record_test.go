@@ -1,4 +1,4 @@
-//test:package serial
+//test:package norace
 
 package tenants
 
