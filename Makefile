@@ -1,5 +1,6 @@
 # make run        a node on 127.0.0.1:1883 with its store in ./data
-# make test       the fast tests of all packages, for every change; it needs only Go
+# make test       the fast tests, for every change; it needs only Go. PACKAGES=./cluster/... chooses packages, also slow ones;
+#                 AGAIN=1 uses no earlier result
 # make test-full  the rest of what must pass, after installing what it needs
 # make stress     the tests that are new or changed, again and again: make stress SINCE=HEAD~3 STRESSTIME=1m
 # make sim        whole nodes under faults in virtual time: make sim SIM='-time=15m -jobs=2'
@@ -50,8 +51,14 @@ run: build
 build:
 	$(GO) build -trimpath -o bin/shoal ./cmd/shoal
 
+# The introduction is here, because runtest itself has to be compiled first.
 test:
-	$(SEEDED) $(RUNTEST) short
+ifndef PACKAGES
+	@echo "make test runs the fast tests, the rules of MQTT, a test of each promise, and three real nodes under kill -9."
+	@echo "The first run compiles Shoal and its libraries: expect about a quarter of an hour of CPU time, divided among your cores."
+	@echo "Later runs repeat only the real nodes, and the tests that a change can affect."
+endif
+	$(SEEDED) $(RUNTEST) $(if $(AGAIN),-again )short $(PACKAGES)
 
 quick: test
 
@@ -119,6 +126,7 @@ vet:
 
 lint:
 	.ci/lint $(STATICCHECK)
+	.ci/fix
 
 tidy:
 	$(GO) mod tidy -diff

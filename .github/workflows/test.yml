@@ -34,7 +34,7 @@ jobs:
             ~/.cache/go-build
             ~/go/pkg/mod
           key: go-test-${{ steps.go.outputs.go-version }}-${{ hashFiles('go.sum') }}
-      - run: make test
+      - run: make test AGAIN=1
       - uses: actions/upload-artifact@v6
         if: failure()
         with:

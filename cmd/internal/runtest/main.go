@@ -2,7 +2,8 @@
 // and ends with the slowest jobs and the tests that failed or were skipped. docs/contributing.md#testing describes the
 // sizes and the marks. It also runs measurements by name.
 //
-//	go run ./cmd/internal/runtest [-list] short|full|long|race|chaos [packages]
+//	go run ./cmd/internal/runtest [-list] [-again] short [packages]
+//	go run ./cmd/internal/runtest [-list] full|long|race|chaos [packages]
 //	go run ./cmd/internal/runtest [-list] full/part [packages]
 //	go run ./cmd/internal/runtest [-list] [-since=commit] [-time=5m] stress [packages]
 //	go run ./cmd/internal/runtest measure list|names
@@ -10,6 +11,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"flag"
 	"fmt"
@@ -35,6 +37,7 @@ const outputDir = "bin/test"
 
 func main() {
 	list := flag.Bool("list", false, "print the go test commands, and do not run them")
+	again := flag.Bool("again", false, "for short: use no earlier result, and shuffle the tests, as the other sizes do")
 	since := flag.String("since", "main", "for stress: the tests are new or changed since this commit")
 	duration := flag.Duration("time", 5*time.Minute, "for stress: how long to repeat them")
 	flag.Parse()
@@ -45,7 +48,7 @@ func main() {
 	case "stress":
 		err = stress(os.Stdout, args, *since, *duration, *list)
 	default:
-		err = run(os.Stdout, flag.Arg(0), args, *list)
+		err = run(os.Stdout, flag.Arg(0), args, options{list: *list, again: *again})
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "runtest:", err)
@@ -53,16 +56,24 @@ func main() {
 	}
 }
 
-func run(out io.Writer, size string, patterns []string, list bool) error {
+// options are the flags of the same names.
+type options struct{ list, again bool }
+
+func run(out io.Writer, size string, patterns []string, o options) error {
 	packages, err := load(patterns)
 	if err != nil {
 		return err
+	}
+	if size == "short" && len(patterns) > 0 { // a slow package runs if it is named
+		for _, p := range packages {
+			p.marks = slices.DeleteFunc(p.marks, func(m mark) bool { return m == packageSlow })
+		}
 	}
 	stages, err := plan(size, packages)
 	if err != nil {
 		return err
 	}
-	if list {
+	if o.list {
 		for _, s := range stages {
 			for _, j := range s.jobs {
 				fmt.Fprintln(out, j)
@@ -71,10 +82,19 @@ func run(out io.Writer, size string, patterns []string, list bool) error {
 		return nil
 	}
 	r := &report{out: out}
+	var all []job
+	for _, s := range stages {
+		for i, j := range s.jobs {
+			s.jobs[i].mayBeCached = j.mayBeCached && !o.again
+			r.packages += len(j.paths)
+		}
+		all = append(all, s.jobs...)
+	}
 	canRace := hasCompiler()
 	if !canRace && slices.ContainsFunc(stages, stage.hasRace) {
 		r.skipped = append(r.skipped, "the race detector: it needs cgo and a C compiler, so its tests ran without it")
 	}
+	compile(all, canRace, r)
 	for _, s := range stages {
 		runStage(s, canRace, r)
 	}
@@ -83,7 +103,6 @@ func run(out io.Writer, size string, patterns []string, list bool) error {
 
 // runStage starts the jobs in their order, and returns when all have ended.
 func runStage(s stage, canRace bool, r *report) {
-	compile(s.jobs, canRace, r)
 	var running sync.WaitGroup
 	slots := make(chan struct{}, s.width)
 	for _, j := range s.jobs {
@@ -107,18 +126,21 @@ func compile(jobs []job, canRace bool, r *report) {
 		paths[j.race && canRace] = append(paths[j.race && canRace], j.paths...)
 	}
 	for raced, list := range paths {
-		cmd := exec.Command("go", append([]string{"list", "-v", "-export", "-test", virtualTimeTag, fmt.Sprint("-race=", raced)}, list...)...)
+		args := append([]string{"-test", virtualTimeTag, fmt.Sprint("-race=", raced)}, list...)
+		needed, _ := exec.Command("go", append([]string{"list", "-e", "-deps"}, args...)...).Output()
+		cmd := exec.Command("go", append([]string{"list", "-v", "-export"}, args...)...)
 		cmd.Env = append(os.Environ(), compilerGC)
 		if names, err := cmd.StderrPipe(); err == nil && cmd.Start() == nil {
-			showProgress(names, r)
+			showProgress(names, bytes.Count(needed, []byte("\n")), r)
 			_ = cmd.Wait()
 		}
 		r.spend(fmt.Sprintf("compiling with -race=%t", raced), cmd.ProcessState)
 	}
 }
 
-// showProgress reads the names of the packages that go compiles, and prints one of them now and then.
-func showProgress(names io.Reader, r *report) {
+// showProgress reads the names of the packages that go compiles, and prints one of them now and then. Of the total,
+// go compiles only those that are not in its cache.
+func showProgress(names io.Reader, total int, r *report) {
 	const interval = 10 * time.Second
 	var shown time.Time
 	for count, lines := 0, bufio.NewScanner(names); lines.Scan(); {
@@ -126,7 +148,7 @@ func showProgress(names io.Reader, r *report) {
 			r.print(lines.Text(), "\n")
 		} else if count++; time.Since(shown) >= interval {
 			shown = time.Now()
-			r.print(fmt.Sprintf("compiling package %d: %s\n", count, lines.Text()))
+			r.print(fmt.Sprintf("compiling package %d of at most %d: %s\n", count, total, lines.Text()))
 		}
 	}
 	_, _ = io.Copy(io.Discard, names) // after a line that is too long
@@ -144,7 +166,10 @@ func runJob(j job, r *report) error {
 	if j.slow {
 		timeout = "-timeout=4h"
 	}
-	args := []string{"test", "-json", "-vet=off", "-shuffle=on", virtualTimeTag, virtualTimeLinking, timeout}
+	args := []string{"test", "-json", "-vet=off", virtualTimeTag, virtualTimeLinking, timeout}
+	if !j.mayBeCached {
+		args = append(args, "-shuffle=on") // go test caches no result with this flag
+	}
 	if len(j.paths) == 1 {
 		args = append(args, "-o="+j.binary())
 	}

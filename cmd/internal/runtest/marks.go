@@ -24,6 +24,7 @@ const (
 	long   mark = "long"   // only make test-long runs it
 	noRace mark = "norace" // too slow for the race detector
 	race   mark = "race"   // runs under the race detector, although its package does not
+	short  mark = "short"  // make test runs it, although its package is slow
 )
 
 // Marks of a package, above the package clause of one of its test files.
@@ -31,12 +32,13 @@ const (
 	packageSerial    mark = "package serial"    // has no goroutines, so the race detector would find nothing
 	packageNoRace    mark = "package norace"    // too slow for the race detector
 	packageProcesses mark = "package processes" // starts whole processes: needs the machine, and is never raced
+	packageSlow      mark = "package slow"      // too costly to compile or run for make test
 	packageChaos     mark = "package chaos"     // does more with SHOAL_CHAOS=long
 )
 
 var (
-	testMarks    = []mark{long, noRace, race}
-	packageMarks = []mark{packageSerial, packageNoRace, packageProcesses, packageChaos}
+	testMarks    = []mark{long, noRace, race, short}
+	packageMarks = []mark{packageSerial, packageNoRace, packageProcesses, packageSlow, packageChaos}
 )
 
 // pkg is a package that has tests.
@@ -157,6 +159,9 @@ func parse(dir string, names []string, h helpers) (*pkg, error) {
 	}
 	mayDoLess := uses.mayDoLess()
 	for i, t := range p.tests {
+		if t.has(short) && !p.has(packageSlow) {
+			return nil, fmt.Errorf("%s: %s needs no mark %s%s, because its package is not slow", filepath.Join(dir, t.file), t.name, markPrefix, short)
+		}
 		p.tests[i].isWholeInShort = !mayDoLess[t.name] && !mayDoLess["TestMain"]
 	}
 	return p, nil

@@ -24,6 +24,8 @@ type job struct {
 	parallel  int  // how many tests of a package run at a time
 	slow      bool // may take half an hour or more
 	env       []string
+	// mayBeCached lets go test keep the result of a package while its code and files stay the same. Its tests are then not shuffled.
+	mayBeCached bool
 	// divides lets several jobs share a package of more than testsOfPiece tests. piece says which of them this is.
 	divides bool
 	piece   int
@@ -98,7 +100,7 @@ func classOf(p *pkg, t test) class {
 
 // The parts of the size full that are not those of processParts.
 const (
-	slowPart      = "slow"      // the class plain
+	slowPart      = "slow"      // the class plain, and what the size short leaves out
 	racePart      = "race"      // the class raced
 	processesPart = "processes" // the rest of the class process
 )
@@ -140,9 +142,9 @@ func plan(size string, packages []*pkg) ([]stage, error) {
 	slices.SortStableFunc(packages, func(a, b *pkg) int { return len(b.tests) - len(a.tests) })
 	switch size {
 	case "short":
-		return shortStages(packages), nil
+		return shortStages(packages, isShort, true), nil
 	case "full":
-		return byClass(packages, isFull, false), nil
+		return append(slowStages(packages), byClass(packages, isFull, false)...), nil
 	case "long":
 		return byClass(packages, func(_ *pkg, t test) bool { return t.has(long) }, true), nil
 	case "race":
@@ -154,30 +156,51 @@ func plan(size string, packages []*pkg) ([]stage, error) {
 	}
 	parts := append(slices.Sorted(maps.Keys(processParts)), processesPart, racePart, slowPart)
 	if part, is := strings.CutPrefix(size, "full/"); is && slices.Contains(parts, part) {
-		return byClass(packages, func(p *pkg, t test) bool { return isFull(p, t) && partOf(p, t) == part }, false), nil
+		stages := byClass(packages, func(p *pkg, t test) bool { return isFull(p, t) && partOf(p, t) == part }, false)
+		if part == slowPart {
+			stages = append(slowStages(packages), stages...)
+		}
+		return stages, nil
 	}
 	return nil, fmt.Errorf("size %q: want short, full, long, race or chaos, or full/ and one of %q", size, parts)
 }
 
-// isFull reports whether the size full has a test. It does not repeat what the size short has run in the same way.
+// isShort reports whether the size short has a test.
+func isShort(p *pkg, t test) bool { return !p.has(packageSlow) || t.has(short) }
+
+// isFull reports whether the size full runs a test without -short. It does not repeat what has run with -short in the same way.
 func isFull(p *pkg, t test) bool {
 	return !t.has(long) && (classOf(p, t) != plain || !t.isWholeInShort)
 }
 
-// shortStages runs all tests with -short. Packages share a job, because each call of go test reads all dependencies again.
-func shortStages(packages []*pkg) (stages []stage) {
-	for _, processes := range []bool{false, true} {
-		j := job{parallel: 8, short: true}
-		for _, p := range packages {
-			if p.has(packageProcesses) == processes {
-				j.paths = append(j.paths, p.path)
-			}
-		}
-		if len(j.paths) > 0 {
-			stages = append(stages, stage{1, []job{j}})
+// slowStages runs the tests that the size short leaves out, as it would have run them. The race detector is no
+// substitute: some tests skip under it, such as those that count allocations.
+func slowStages(packages []*pkg) []stage {
+	return shortStages(packages, func(p *pkg, t test) bool { return !isShort(p, t) }, false)
+}
+
+// shortStages runs the selected tests with -short. Whole packages share a job, because each call of go test reads all dependencies again.
+// The class process is never cached: go test does not know what the programs that it starts depend on.
+func shortStages(packages []*pkg, selected func(*pkg, test) bool, mayBeCached bool) []stage {
+	model := job{parallel: 8, short: true, mayBeCached: mayBeCached}
+	whole := model
+	var divided, processes []*pkg
+	for _, p := range packages {
+		isLeftOut := func(t test) bool { return !selected(p, t) }
+		switch {
+		case p.has(packageProcesses):
+			processes = append(processes, p)
+		case isLeftOut(test{}) || slices.ContainsFunc(p.tests, isLeftOut):
+			divided = append(divided, p)
+		default:
+			whole.paths = append(whole.paths, p.path)
 		}
 	}
-	return stages
+	shared := jobs(divided, selected, model)
+	if len(whole.paths) > 0 {
+		shared = slices.Insert(shared, 0, whole)
+	}
+	return []stage{{2, shared}, {1, jobs(processes, selected, job{parallel: 8, short: true})}}
 }
 
 // byClass runs each selected test as its class says. Tests of the class process come last, alone.

@@ -25,6 +25,8 @@ type report struct {
 	skipped []string
 	costs   []cost
 	results []result
+
+	packages, ended int // runs of a package: all, and those that have ended
 }
 
 // result is the end of a test or a subtest.
@@ -87,16 +89,25 @@ func (r *report) handle(e event, output map[string][]string) {
 		case e.Action == "fail" && e.Test == "":
 			r.printAll(output) // after a panic or a timeout, tests have not ended
 			r.fail(e.Package)
+			r.endPackage("FAIL\t" + e.Package + "\n")
 		case e.Action == "fail":
 			r.print(lines...)
 			r.fail(e.Package + " " + e.Test + lastMessages(lines))
 		case e.Test == "":
-			r.print(lines[max(0, len(lines)-1):]...) // the line "ok"
+			r.endPackage(strings.Join(lines[max(0, len(lines)-1):], "")) // the line "ok"
 		case e.Action == "skip":
 			r.skip(e.Package+" "+e.Test, lines)
 		}
 		delete(output, e.Test)
 	}
+}
+
+// endPackage prints the last line of a package, and how far the run has come.
+func (r *report) endPackage(line string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ended++
+	fmt.Fprintf(r.out, "[%d/%d] %s", r.ended, r.packages, line)
 }
 
 // printAll prints and forgets all output, that of the package last.
@@ -199,8 +210,11 @@ func (r *report) writeResults(size string) error {
 
 // printLeftOut says what the size short does not run.
 func (r *report) printLeftOut(packages []*pkg) {
-	longTests := 0
+	slowPackages, longTests := 0, 0
 	for _, p := range packages {
+		if p.has(packageSlow) {
+			slowPackages++
+		}
 		for _, t := range p.tests {
 			if t.has(long) {
 				longTests++
@@ -208,9 +222,9 @@ func (r *report) printLeftOut(packages []*pkg) {
 		}
 	}
 	fmt.Fprintf(r.out, `Left out:
-  make test-full   slow tests, linters, the race detector, other clients, databases, the browser, upgrades; it installs its tools
+  make test-full   %d slow packages, slow tests, linters, the race detector, other clients, databases, the browser, upgrades; it installs its tools
   make test-long   %d long tests
-`, longTests)
+`, slowPackages, longTests)
 }
 
 // finish prints the costs, the skipped and the failed tests, and the counts. It returns an error if anything failed.
@@ -220,7 +234,7 @@ func (r *report) finish(size string, packages []*pkg) error {
 			fmt.Fprintf(r.out, "\n%s:\n  %s\n", title, strings.Join(slices.Sorted(slices.Values(lines)), "\n  "))
 		}
 	}
-	if size != "short" { // it has two jobs, and skips hundreds of tests on purpose
+	if size != "short" { // it has few jobs, and skips hundreds of tests on purpose
 		r.printCosts()
 		list("Skipped", r.skipped)
 	}

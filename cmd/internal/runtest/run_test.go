@@ -46,19 +46,29 @@ func TestSizes(t *testing.T) {
 		"d/d_test.go":       source("//test:package serial", "TestD", "race TestBeside"),
 		"e/e_test.go":       source("//go:build race", "TestE"),
 		"e/e.go":            "package p\n",
+		"g/g_test.go":       source("//test:package slow\n//test:package norace", "short TestPromise", "TestG"),
+		"h/h_test.go":       source("//test:package slow", "TestH"),
 		"f/f.go":            "package p\n",
 	})
 	for size, want := range map[string][]string{
 		"short": {
 			"go test -parallel=8 -p=4 -short ./a ./b ./d ./e",
-			"go test -parallel=8 -short ./c",
+			"go test -parallel=8 -short -run '^(TestPromise)$' ./g",
+			"go test -parallel=8 -short -run . ./c",
 		},
 		"full": {
+			"go test -parallel=8 -short ./h",
+			"go test -parallel=8 -short -run '^(TestG)$' ./g",
 			"go test -parallel=4 -race -run . -skip '^(TestSlow|TestLong|TestBoth)$' ./a",
 			"go test -parallel=4 -race -run '^(TestA)$' ./b",
 			"go test -parallel=4 -race -run '^(TestBeside)$' ./d",
+			"go test -parallel=4 -race -run . ./h",
 			"go test -parallel=4 -race -run . ./e",
 			"go test -parallel=6 -run . -skip '^(TestLong)$' ./c",
+		},
+		"full/slow": {
+			"go test -parallel=8 -short ./h",
+			"go test -parallel=8 -short -run '^(TestG)$' ./g",
 		},
 		"full/browser":   {"go test -parallel=6 -run '^(TestPage)$' ./c"},
 		"full/processes": {"go test -parallel=6 -run '^(TestC)$' ./c"},
@@ -72,16 +82,26 @@ func TestSizes(t *testing.T) {
 			"go test -parallel=4 -race -run '^(TestSlow|TestBoth)$' ./a",
 			"go test -parallel=4 -race -run . -skip '^(TestA)$' ./b",
 			"go test -parallel=4 -race -run . -skip '^(TestBeside)$' ./d",
+			"go test -parallel=4 -race -run . ./g",
 		},
 		"chaos": {"SHOAL_CHAOS=long go test -parallel=2 -run . ./b"},
 	} {
 		var out strings.Builder
-		if err := run(&out, size, nil, true); err != nil {
+		if err := run(&out, size, nil, options{list: true}); err != nil {
 			t.Fatal(err)
 		}
 		if got := strings.Split(strings.TrimSpace(out.String()), "\n"); !slices.Equal(got, want) {
 			t.Errorf("%s runs\n%swant\n%s", size, &out, strings.Join(want, "\n"))
 		}
+	}
+}
+
+func TestNamedSlowPackageRunsInShort(t *testing.T) {
+	inModule(t, map[string]string{"a/a_test.go": source("//test:package slow", "short TestPromise", "TestA")})
+	const want = "go test -parallel=8 -short ./a\n"
+	var out strings.Builder
+	if err := run(&out, "short", []string{"./a"}, options{list: true}); err != nil || out.String() != want {
+		t.Errorf("%v, runs\n%swant\n%s", err, &out, want)
 	}
 }
 
@@ -109,7 +129,7 @@ func TestFullRepeatsWhatShortMayLeaveOut(t *testing.T) {
 	})
 	const want = "go test -parallel=8 -run . -skip '^(TestWhole)$' ./a\ngo test -parallel=8 -run . ./b\n"
 	var out strings.Builder
-	if err := run(&out, "full", nil, true); err != nil || out.String() != want {
+	if err := run(&out, "full", nil, options{list: true}); err != nil || out.String() != want {
 		t.Errorf("%v, runs\n%swant\n%s", err, &out, want)
 	}
 }
@@ -123,7 +143,7 @@ func TestLargePackageIsDivided(t *testing.T) {
 		strings.Join(names, "(t *testing.T) {}\nfunc ") + "(t *testing.T) {}"})
 	want := fmt.Sprintf("go test -parallel=8 -run '^(%s)$' ./a\ngo test -parallel=8 -run '^(%s)$' ./a\n", strings.Join(names[:testsOfPiece], "|"), names[testsOfPiece])
 	var out strings.Builder
-	if err := run(&out, "full", nil, true); err != nil || out.String() != want {
+	if err := run(&out, "full", nil, options{list: true}); err != nil || out.String() != want {
 		t.Errorf("%v, runs\n%swant\n%s", err, &out, want)
 	}
 }
@@ -135,12 +155,13 @@ func TestRefusals(t *testing.T) {
 		"unknown part":       {"full/huge", source("", "TestA"), `size "full/huge"`},
 		"mark of a helper":   {"full", source("", "long helper"), `mark "long" is unknown or misplaced`},
 		"mark of a test":     {"full", source("//test:long", "TestA"), `mark "long" is unknown or misplaced`},
+		"short, but is fast": {"full", source("", "short TestA"), "TestA needs no mark //test:short"},
 		"serial, but is not": {"full", source("//test:package serial", "TestA") + "func f() { go f() }", "f starts a goroutine"},
 		"behind a variable":  {"full", source("") + `func f(t *testing.T) { t.Skip("SHOAL_FIGURES=1") }`, "a_test.go:6:31: a variable hides this test"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inModule(t, map[string]string{"a/a_test.go": tc.file})
-			if err := run(new(strings.Builder), tc.size, nil, true); err == nil || !strings.Contains(err.Error(), tc.want) {
+			if err := run(new(strings.Builder), tc.size, nil, options{list: true}); err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("%v, want %q", err, tc.want)
 			}
 		})
@@ -171,7 +192,7 @@ func TestOutput(t *testing.T) {
 		"broken": {"undefined: missing", "FAIL\tm/broken", "Failed:\n"},
 	} {
 		var out strings.Builder
-		if err := run(&out, "full", []string{"./" + dir}, false); (err == nil) != (dir == "good") {
+		if err := run(&out, "full", []string{"./" + dir}, options{}); (err == nil) != (dir == "good") {
 			t.Errorf("%s: the error is %v", dir, err)
 		}
 		for _, text := range want {
@@ -188,10 +209,10 @@ func TestOutput(t *testing.T) {
 
 	// The size short has all packages in one job.
 	var out strings.Builder
-	if err := run(&out, "short", nil, false); err == nil {
+	if err := run(&out, "short", nil, options{}); err == nil {
 		t.Error("short has passed")
 	}
-	for _, text := range []string{"compiling package 1: ", "ok  \tm/good\t", "2 is not 3", "panic: boom", "undefined: missing", "\n  m/panics\n", "1 passed, 1 failed, 2 skipped", "make test-full"} {
+	for _, text := range []string{"compiling package 1 of at most ", "[4/4] ", "ok  \tm/good\t", "2 is not 3", "panic: boom", "undefined: missing", "\n  m/panics\n", "1 passed, 1 failed, 2 skipped", "make test-full"} {
 		if !strings.Contains(out.String(), text) {
 			t.Errorf("short: %q is not in\n%s", text, &out)
 		}
@@ -199,5 +220,30 @@ func TestOutput(t *testing.T) {
 	const want = "fail norace m/fails TestWrong\nfail norace m/fails TestWrong/part\npass norace m/good TestQuiet\nskip norace m/good TestOthers\nskip norace m/good TestTool\n"
 	if got, err := os.ReadFile("bin/test/short.txt"); string(got) != want {
 		t.Errorf("the results are\n%s%v, want\n%s", got, err, want)
+	}
+}
+
+// TestShortKeepsResults: a second run repeats only the tests of processes, unless it is told to repeat all.
+func TestShortKeepsResults(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and runs two test programs")
+	}
+	inModule(t, map[string]string{
+		"a/a_test.go": source("", "TestA"),
+		"b/b_test.go": source("//test:package processes", "TestB"),
+	})
+	short := func(o options) string {
+		var out strings.Builder
+		if err := run(&out, "short", nil, o); err != nil {
+			t.Fatalf("%v\n%s", err, &out)
+		}
+		return out.String()
+	}
+	short(options{})
+	if out := short(options{}); !strings.Contains(out, "m/a\t(cached)") || strings.Contains(out, "m/b\t(cached)") || !strings.Contains(out, "2 passed") {
+		t.Errorf("the second run prints\n%s", out)
+	}
+	if out := short(options{again: true}); strings.Contains(out, "(cached)") {
+		t.Errorf("with -again it prints\n%s", out)
 	}
 }
