@@ -89,6 +89,8 @@ func TestLostEndAfterKill(t *testing.T) {
 
 // TestLostEndAfterPowerCut: a log that has been quiet for a second has its end on the disk. That
 // takes one flush more, however many commits there were and however long it stays quiet.
+//
+//test:short
 func TestLostEndAfterPowerCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		defer func(was LogEngine) { testEngine = was }(testEngine)

@@ -194,6 +194,8 @@ func TestInstallRefusesWhatIsNotIt(t *testing.T) {
 
 // A crash between any two steps of an install: the node starts with the old
 // state and its log, or with the leader's state and a log that fits it.
+//
+//test:short
 func TestCrashInInstall(t *testing.T) {
 	for _, tt := range []struct {
 		name       string

@@ -1,4 +1,5 @@
 //test:package chaos
+//test:package slow
 
 package storage
 

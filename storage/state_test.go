@@ -23,6 +23,7 @@ func markerAt(index uint64) Marker {
 	}
 }
 
+//test:short
 func TestCheckpointIsDurable(t *testing.T) {
 	path := t.TempDir()
 	d := openDir(t, path)

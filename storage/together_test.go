@@ -135,6 +135,7 @@ func TestInstallDuringCompaction(t *testing.T) {
 // first transaction, the file must still be there.
 //
 //test:norace
+//test:short
 func TestPowerCutAfterKill(t *testing.T) {
 	path := t.TempDir()
 	file := filepath.Join(path, stateName(4))

@@ -15,6 +15,8 @@ import (
 
 // TestTransports: over every transport clients publish and receive small and
 // large messages, are told of their mistakes, and part in peace.
+//
+//test:short
 func TestTransports(t *testing.T) {
 	ca := newAuthority(t, "ca")
 	f := newFiles(t)
@@ -91,6 +93,8 @@ func trust12(c *tls.Config) *tls.Config {
 
 // TestManyInOneFrame: packets end where they end, whatever the frames
 // ([MQTT-6.0.0-2]).
+//
+//test:short
 func TestManyInOneFrame(t *testing.T) {
 	n := start(t)
 	addr := n.listen(listener.Config{WebSocket: &listener.WebSocket{Path: "/mqtt"}})

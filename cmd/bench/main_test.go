@@ -1,5 +1,7 @@
 //go:build linux
 
+//test:package slow
+
 package main
 
 import (

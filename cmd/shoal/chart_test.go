@@ -346,6 +346,7 @@ func TestChartGivesPrometheusTheToken(t *testing.T) {
 // refuse, are refused by name.
 //
 //test:norace
+//test:short
 func TestChartRefuses(t *testing.T) {
 	t.Parallel()
 	for values, want := range map[string]string{

@@ -1,4 +1,5 @@
 //test:package norace
+//test:package slow
 
 package main
 
@@ -204,6 +205,7 @@ func beAboutToExit() int {
 	return 0
 }
 
+//test:short
 func TestServeRefusesBadInputAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

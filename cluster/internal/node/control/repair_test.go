@@ -34,6 +34,8 @@ func (x *rig) settle(steps, homes string) {
 
 // TestRepair: the replica of a node is made again when the node has been down for ten minutes on end. Each round
 // is made by a new leader.
+//
+//test:short
 func TestRepair(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		x := newRig(t, false, "a", "b", "c", "d")

@@ -1,5 +1,6 @@
 //test:package serial
 //test:package chaos
+//test:package slow
 
 package shard
 

@@ -14,6 +14,8 @@ import (
 )
 
 // TestRandomWithHistories is TestRandomWithTails with histories that come, change and go, and with their readers.
+//
+//test:short
 func TestRandomWithHistories(t *testing.T) {
 	randomWithTails(t, func(w *world, r *replica) (list []*shoalpb.Proposal) {
 		number := func(label string, of ...uint64) uint64 { return of[w.choose(len(of), label)] }

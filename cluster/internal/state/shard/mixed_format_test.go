@@ -11,6 +11,8 @@ import (
 
 // TestOldFormatHasOldEffect: during a rolling upgrade, replicas of the former version apply the same entries.
 // All must get the same state. The digests are those of release 0.2.0, and of 0.3.0 for format 13.
+//
+//test:short
 func TestOldFormatHasOldEffect(t *testing.T) {
 	retained := func(f *fixture) { // 100 retained sends, which wait while new retained messages come
 		conn := f.open("s")

@@ -73,6 +73,8 @@ func (r *replica) crash() {
 // too; and repeating an entry must change nothing. A message that is assigned to a member which has it already
 // drops nothing from a full queue, and a retained send never brings an older message after a live one, also if the
 // queue is renumbered.
+//
+//test:short
 func TestRandom(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		config := Config{Group: 1, Life: 1, limits: randomLimits(t)}

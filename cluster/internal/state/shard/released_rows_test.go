@@ -29,6 +29,8 @@ var spoolRowTypes = map[string]proto.Message{
 
 // TestRowsOfOldFormats: as long as entries have the format of a release, so have all rows. Nodes of that
 // release read them when they get a copy of the state, and when an upgrade is undone.
+//
+//test:short
 func TestRowsOfOldFormats(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		format := rapid.SampledFrom(formats).Draw(t, "release")

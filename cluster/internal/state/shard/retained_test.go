@@ -59,6 +59,8 @@ func (f *fixture) restored(rows memRows) *fixture {
 
 // TestRetainedIsARegister: a map from topics to the latest message, under
 // clearing, expiry, a limit, and restarts.
+//
+//test:short
 func TestRetainedIsARegister(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		config := testConfig()

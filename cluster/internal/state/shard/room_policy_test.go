@@ -92,6 +92,8 @@ func TestLeftoverKeepsPolicyAndOwner(t *testing.T) {
 }
 
 // TestOwnerQuotaStopsItsQueues: but not those of others, nor one that has a quota of its own.
+//
+//test:short
 func TestOwnerQuotaStopsItsQueues(t *testing.T) {
 	for policy := range shoalpb.QueuePolicy(4) {
 		f := newSpillFixture(t, Limits{HeadMessages: 50}, 1<<30)

@@ -135,6 +135,8 @@ func TestManyQueuesOfOneUserPay(t *testing.T) {
 
 // TestLowerLimitDeletesNothing: a shard has more than a new limit allows. What it has stored stays, and empty queues
 // take messages into their rooms, with every policy.
+//
+//test:short
 func TestLowerLimitDeletesNothing(t *testing.T) {
 	for policy := range shoalpb.QueuePolicy_name {
 		l := &shoalpb.QueueLimits{Policy: shoalpb.QueuePolicy(policy)}

@@ -61,6 +61,8 @@ import (
 //
 // Each script runs twice: the second time the shard is checkpointed and
 // restored after each entry, without the messages that may stay in the file.
+//
+//test:short
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

@@ -104,6 +104,8 @@ func TestOutboxesAreNeverRefused(t *testing.T) {
 }
 
 // TestFullConnectorBoundsQoS0: no stop holds for QoS 0, so it must not take the room of acknowledged messages.
+//
+//test:short
 func TestFullConnectorBoundsQoS0(t *testing.T) {
 	f := limitedConnector(t, shoalpb.QueuePolicy_QUEUE_POLICY_DEFAULT)
 	f.setLimits(testConnector, nil)

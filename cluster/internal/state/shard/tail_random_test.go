@@ -145,6 +145,8 @@ func (w *world) tailProposal(m *Machine) *shoalpb.Proposal {
 }
 
 // TestRandomWithTails is TestRandom with tiny tails and budgets, late refills, cuts and skips, and without the model.
+//
+//test:short
 func TestRandomWithTails(t *testing.T) {
 	randomWithTails(t, func(*world, *replica) []*shoalpb.Proposal { return nil })
 }

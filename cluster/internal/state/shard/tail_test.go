@@ -63,6 +63,7 @@ func TestFullQueueOfFormat13GrowsOn(t *testing.T) {
 	}
 }
 
+//test:short
 func TestBacklogTakesNoMemory(t *testing.T) {
 	f := newSpillFixture(t, smallShard, 1<<30)
 	f.padding = 1 << 20

@@ -72,6 +72,8 @@ func TestUpgradeChargesTenants(t *testing.T) {
 }
 
 // TestFullTenantStopsItself: its stops survive a restart, bind only its own publishers, and stay few for a fleet.
+//
+//test:short
 func TestFullTenantStopsItself(t *testing.T) {
 	f, payer := newSpillFixture(t, Limits{}, 1<<30), topic.TenantPayer("acme")
 	for i := range 200 {

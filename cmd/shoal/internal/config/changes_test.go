@@ -38,6 +38,8 @@ func TestEveryChangeIsNoticed(t *testing.T) {
 
 // TestOnlyThisHostByDefault: who starts the program without any setting opens nothing to the
 // network, and needs no secrets.
+//
+//test:short
 func TestOnlyThisHostByDefault(t *testing.T) {
 	c, err := load(t, nil, "--node-id=a")
 	if err != nil {

@@ -1,4 +1,5 @@
 //test:package serial
+//test:package slow
 
 package config
 
@@ -184,6 +185,8 @@ func TestNameOfTheDataDirectory(t *testing.T) {
 
 // Each bad input, with the whole message: where, what, what to do. An empty path, as in --acl-file=, is an
 // error and does not turn the feature off.
+//
+//test:short
 func TestBadInput(t *testing.T) {
 	const numberNodes = "want a whole number from 1 to 9"
 	for _, tc := range []struct {

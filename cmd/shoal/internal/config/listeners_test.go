@@ -83,6 +83,8 @@ listeners:
 
 // TestWhoIsLetInWithoutAName: a listener that others can reach lets nobody in without
 // authentication, unless somebody says so.
+//
+//test:short
 func TestWhoIsLetInWithoutAName(t *testing.T) {
 	const open = "this listener would accept anonymous clients from other hosts"
 	const nobody = "nobody could connect"

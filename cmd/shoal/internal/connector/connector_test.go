@@ -1,3 +1,5 @@
+//test:package slow
+
 package connector
 
 import (
@@ -22,6 +24,8 @@ import (
 
 // TestExactlyOnceWithFaults: each message becomes one row or is set aside once, in order, although commits fail, their
 // answers get lost, and the session changes its owner between any two steps.
+//
+//test:short
 func TestExactlyOnceWithFaults(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r := startRig(t, func(r *rig, _ *Definition) {

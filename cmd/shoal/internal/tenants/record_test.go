@@ -1,4 +1,5 @@
 //test:package norace
+//test:package slow
 
 package tenants
 

@@ -1,3 +1,5 @@
+//test:package slow
+
 package servertest
 
 import (

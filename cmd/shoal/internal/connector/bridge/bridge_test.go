@@ -1,3 +1,5 @@
+//test:package slow
+
 package bridge
 
 import (
@@ -31,6 +33,8 @@ var (
 )
 
 // TestNextOwnerGoesOn: the Packet Identifiers and the progress of QoS 2 outlive the owner, in both directions.
+//
+//test:short
 func TestNextOwnerGoesOn(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		r, c := startRig(t), Config{Out: outRules, In: inRules}

@@ -51,6 +51,8 @@ func inBothOrders(t *testing.T, field, want string, messages ...[2]string) {
 }
 
 // TestNoLimitIsPassedUnchecked: a field is its latest number, or is counted as one that cannot be checked.
+//
+//test:short
 func TestNoLimitIsPassedUnchecked(t *testing.T) {
 	const hot, cool, rpm = `{"temp":95}`, `{"temp":60}`, `{"rpm":1}`
 	tags := func(ids ...string) string {

@@ -1,4 +1,5 @@
 //test:package serial
+//test:package slow
 
 package mosquitto
 
