@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/shoalmq/shoal/broker/test/skiptest"
 )
 
 // root is the module's directory. Packages go by their last name on the page,
@@ -45,6 +47,7 @@ var (
 // tests that there are, or says why it does not apply to this server; and names
 // every row of the tables here.
 func TestPage(t *testing.T) {
+	skiptest.Slow(t) // it reads the whole tree, so after any edit go test would run all rules again
 	b, err := os.ReadFile(filepath.Join(root, "docs", "conformance.md"))
 	if err != nil {
 		t.Fatal(err)
