@@ -183,7 +183,7 @@ func runJob(j job, r *report) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	err = errors.Join(r.read(events, j.race), cmd.Wait())
+	err = errors.Join(r.read(events, j), cmd.Wait())
 	r.spend(j.name(), cmd.ProcessState)
 	return err
 }

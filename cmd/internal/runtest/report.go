@@ -45,7 +45,7 @@ type cost struct {
 type event struct{ Action, Package, Test, Output string }
 
 // read reports the events of one job.
-func (r *report) read(events io.Reader, race bool) error {
+func (r *report) read(events io.Reader, j job) error {
 	// For each package, the output of the tests that have not ended, and its own under "".
 	outputs := map[string]map[string][]string{}
 	for lines := bufio.NewReader(events); ; {
@@ -57,10 +57,10 @@ func (r *report) read(events io.Reader, race bool) error {
 		if outputs[e.Package] == nil {
 			outputs[e.Package] = map[string][]string{}
 		}
-		r.handle(e, outputs[e.Package])
+		r.handle(e, outputs[e.Package], j)
 		if e.Test != "" && (e.Action == "pass" || e.Action == "skip" || e.Action == "fail") {
 			r.mu.Lock()
-			r.results = append(r.results, result{e, race})
+			r.results = append(r.results, result{e, j.race})
 			r.mu.Unlock()
 		}
 		if err != nil {
@@ -75,7 +75,7 @@ func (r *report) read(events io.Reader, race bool) error {
 	}
 }
 
-func (r *report) handle(e event, output map[string][]string) {
+func (r *report) handle(e event, output map[string][]string, j job) {
 	switch e.Action {
 	case "build-output":
 		r.print(e.Output)
@@ -95,7 +95,7 @@ func (r *report) handle(e event, output map[string][]string) {
 			r.fail(e.Package + " " + e.Test + lastMessages(lines))
 		case e.Test == "":
 			r.endPackage(strings.Join(lines[max(0, len(lines)-1):], "")) // the line "ok"
-		case e.Action == "skip":
+		case e.Action == "skip" && !j.short: // -short skips hundreds of tests on purpose
 			r.skip(e.Package+" "+e.Test, lines)
 		}
 		delete(output, e.Test)
@@ -234,7 +234,7 @@ func (r *report) finish(size string, packages []*pkg) error {
 			fmt.Fprintf(r.out, "\n%s:\n  %s\n", title, strings.Join(slices.Sorted(slices.Values(lines)), "\n  "))
 		}
 	}
-	if size != "short" { // it has few jobs, and skips hundreds of tests on purpose
+	if size != "short" { // it has few jobs
 		r.printCosts()
 		list("Skipped", r.skipped)
 	}

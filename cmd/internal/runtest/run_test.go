@@ -247,3 +247,16 @@ func TestShortKeepsResults(t *testing.T) {
 		t.Errorf("with -again it prints\n%s", out)
 	}
 }
+
+// TestFullListsNoSkipOfShort: the list of skipped tests has only those that the machine could not run.
+func TestFullListsNoSkipOfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds and runs a test program")
+	}
+	inModule(t, map[string]string{"a/a_test.go": source("//test:package slow\n//test:package norace") +
+		`func TestA(t *testing.T) { if testing.Short() { t.Skip("too slow") } }`})
+	var out strings.Builder
+	if err := run(&out, "full", nil, options{}); err != nil || strings.Contains(out.String(), "Skipped:") || !strings.Contains(out.String(), "1 passed") {
+		t.Errorf("%v, prints\n%s", err, &out)
+	}
+}
