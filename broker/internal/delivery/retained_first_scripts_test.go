@@ -22,7 +22,7 @@ func TestRetainedFirstScripts(t *testing.T) {
 	retainedtest.Run(t, retainedtest.Clean, func(t *testing.T, queueLimit int) retainedtest.Session {
 		s := &cleanSession{t: t, subscriptions: map[string]Subscription{}}
 		s.env = Env{
-			Wire: Wire{Out: &s.out, Payloads: payloads.NewTable(new(atomic.Int64)), MaxOutputBytes: 1 << 20, Version: packet.V5, Serving: true},
+			Out: &s.out, Payloads: payloads.NewTable(new(atomic.Int64)), MaxOutputBytes: 1 << 20, Version: packet.V5, Serving: true,
 			Client: Client{
 				ID: retainedtest.Client, MaxQueuedMessages: queueLimit, MaxQueuedBytes: 1 << 20,
 				InitialWindow: retainedtest.Window, MaxWindow: retainedtest.Window, WindowRequested: true,
