@@ -51,6 +51,11 @@ func (t *tracker) hasFollowers() bool {
 	return t.lock().HasFollowers()
 }
 
+func (t *tracker) isInLog() bool {
+	defer t.unlock()
+	return t.lock().IsInLog()
+}
+
 func (t *tracker) exchanges() int {
 	defer t.unlock()
 	return t.lock().Exchanges()

@@ -23,6 +23,7 @@ type publishState struct {
 	refused     []*refusedPart       // they go before waiting: see refused.go
 	needsRoom   bool                 // the first of refused or waiting does
 	awaitsSpace bool                 // and that may take hours, so QoS 0 overtakes it
+	awaitsLog   bool                 // but not before the messages that were routed earlier have arrived
 	answeredAt  time.Duration        // see Link.noteAnswer
 
 	// flushMu guards no memory. It lets one goroutine at a time send QoS 0 messages ahead of waiting.
@@ -264,9 +265,9 @@ func (l *Link) postpone(p *publish) {
 }
 
 // resumeAfterAnswer tries the waiting publishes again, because one of the link's commands has ended. That may be what they
-// wait for, unless they need room. Called with mu held.
+// wait for, unless they need only room. Called with mu held.
 func (l *Link) resumeAfterAnswer() {
-	if l.blocked && !l.pub.needsRoom {
+	if l.blocked && (!l.pub.needsRoom || l.pub.awaitsLog) {
 		l.proc.resumer.add(l)
 	}
 }
@@ -278,13 +279,20 @@ func (l *Link) awaitRoom(shortage error) {
 	full, _ := shortage.(session.FullQueue)
 	l.mu.Lock()
 	if l.pub.needsRoom = true; shoalpb.Limit(full.Limit).IsOwn() {
-		l.pub.awaitsSpace = false
+		l.pub.awaitsSpace, l.pub.awaitsLog = false, false
 		l.mu.Unlock()
 		return
 	}
 	pass, stay := l.pub.waiting.TakeRegisterOnly()
+	l.pub.awaitsLog = true // before the look at the tracker, so that no answer is missed
 	l.mu.Unlock()
 	l.sendAhead(pass, stay)
+	if l.pub.tracker.isInLog() { // QoS 0 may overtake only what waits
+		l.mu.Lock()
+		l.pub.awaitsSpace = false
+		l.mu.Unlock()
+		return
+	}
 	l.releaseFollowers()
 }
 

@@ -68,7 +68,7 @@ func (l *Link) releaseFollowers() {
 	l.pub.flushMu.Lock()
 	defer l.pub.flushMu.Unlock()
 	l.mu.Lock()
-	l.pub.awaitsSpace = true
+	l.pub.awaitsSpace, l.pub.awaitsLog = true, false
 	pass := l.pub.waiting.TakeQoS0()
 	l.mu.Unlock()
 	for _, p := range pass {

@@ -122,6 +122,11 @@ func (u *Tracker) HasFollowers() bool {
 	return slices.ContainsFunc(u.shards, func(s shard) bool { return len(s.on(Follow)) > 0 })
 }
 
+// IsInLog reports whether a message is on its way into the log of any shard, so that a direct one could overtake it.
+func (u *Tracker) IsInLog() bool {
+	return slices.ContainsFunc(u.shards, func(s shard) bool { return len(s.on(Log))+len(s.on(Follow)) > 0 })
+}
+
 // Position returns the place in its stream that an AwaitFeed or AwaitForward waits for. end is the present end of that stream.
 // The place stays the same when the wait is checked again, or other connections could prolong it for ever.
 func (u *Tracker) Position(w Wait, t *directory.Targets, end uint64) uint64 {

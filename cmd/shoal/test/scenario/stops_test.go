@@ -56,6 +56,29 @@ func TestBackEndAsksForRefusals(t *testing.T) {
 	})
 }
 
+// TestQoS0OvertakesOnlyWhatWaits: a retained message of QoS 0 is still on its way through the log when the next one meets a stop.
+func TestQoS0OvertakesOnlyWhatWaits(t *testing.T) {
+	worldtest.Run(t, func(t *testing.T) {
+		p := startNode(t, littleDisk)
+		listenTo(p, "plant/#", 1, persistent("app")...).Disconnect()
+		newGateway(p, packet.V5, "plant/1").fill(t, 5000)
+		time.Sleep(2 * untilCheckpoint) // the quota rises when the first files are written
+		viewer, device := listenTo(p, "state", 1, persistent("viewer")...), p.Dial(packet.V5)
+		device.Connect()
+		device.Write(
+			&packet.Publish{Topic: []byte("state"), Payload: []byte("1"), Retain: true},
+			&packet.Publish{Topic: []byte("plant/2"), Payload: []byte("waits"), QoS: 1, PacketID: 1},
+			&packet.Publish{Topic: []byte("state"), Payload: []byte("2")},
+		)
+		for _, want := range []string{"1", "2"} {
+			got, err := viewer.Receive(500 * time.Millisecond)
+			if m, ok := got.(*packet.Publish); !ok || string(m.Payload) != want {
+				t.Fatalf("got %v, %v; want %s", got, err, want)
+			}
+		}
+	})
+}
+
 func TestRepeatOfAWaitingMessageIsThatMessage(t *testing.T) {
 	worldtest.Run(t, func(t *testing.T) {
 		p := startNode(t, "--queue-overflow=block", "--max-queued-messages=1")
