@@ -46,7 +46,7 @@ func checkHints(t failer, m *Machine, before hinted, eff *Effects) {
 		t.Fatal("the leader is not told that", m.hints.stopping, "block now")
 	}
 	for _, x := range stopsOf(m) {
-		if s := m.sessions.byClient[x.Client]; !before.blocked[x.Client] && s.queue.Len() > before.queued[s] && !eff.StopsMoved {
+		if s := m.sessions.byClient[x.Client]; s != nil && !before.blocked[x.Client] && s.queue.Len() > before.queued[s] && !eff.StopsMoved {
 			t.Fatal("the leader is not told that", x.Client, "blocks again")
 		}
 	}

@@ -123,8 +123,8 @@ func TestHealthOfAPersistentSessionThatBlocks(t *testing.T) {
 		leaveSubscribed(p, "other", "office/#")
 		g := newGateway(p, packet.V5, "plant/1", mqtttest.ID("backend"))
 		g.fill(t, 200)
-		g.topic = func(int) string { return "office/1" }
-		g.offer(1)
+		g.Write(&packet.Publish{Topic: []byte("office/1"), Payload: []byte("1"), QoS: 1, PacketID: 65_000})
+		time.Sleep(15 * time.Second)
 		problem := findProblem(t, p, "queue_full")
 		expectTexts(t, problem.Summary, `Publishers wait for client "app".`)
 		expectTexts(t, problem.Action, `"backend"`, "when-stopped: refuse")
